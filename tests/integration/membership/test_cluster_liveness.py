@@ -157,8 +157,7 @@ def test_liveness_probe_detects_a_dead_host_and_triggers_failover(
             if body["state"] == 20
         ]
         print("RUNNING elsewhere after", round(running[0] - began, 2))
-        log = hosts.by_name["alpha"].agent_log()
-        assert "result=gone" in log
+        wait_for(lambda: "result=gone" in hosts.by_name["alpha"].agent_log(), hosts.logs)
 
 
 def written() -> str:

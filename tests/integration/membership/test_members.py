@@ -283,8 +283,9 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
         assert (of_far(each.ids), each.missed) == (numbers, [])
     assert (reported.gaps, reported.other_gaps) == ([], 0)
     spawned = len(re.findall(r"spawned: '\d+' with pid", hosts.by_name["far"].log()))
-    plain = hosts.received["desk"].bodies("event", group="flip", state=10)
-    assert len(plain) == spawned  # a client of dialect 1 has each start too, once
+    hosts.received["desk"].wait("event", spawned, group="flip", state=10)
+    # A client of dialect 1 has each start too, once.
+    assert len(hosts.received["desk"].bodies("event", group="flip", state=10)) == spawned
 
 
 def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(
@@ -314,8 +315,12 @@ def check_last_known(hosts: LiveCluster, http: Caller, since: float) -> None:
     desk = hosts.by_name["desk"]
     hosts.wait_address("far", "SILENT", "desk", since=since)
     wait_for(lambda: http.get("addresses").status == 200, hosts.logs, every_s=EVERY_S)
-    states = {each["address_name"]: each["statename"] for each in http.get("addresses").json}
-    assert states == {**dict.fromkeys(hosts.names, "SILENT"), "desk": "RUNNING"}
+
+    def states() -> dict[str, str]:
+        return {each["address_name"]: each["statename"] for each in http.get("addresses").json}
+
+    expected = {**dict.fromkeys(hosts.names, "SILENT"), "desk": "RUNNING"}
+    wait_for(lambda: states() == expected, lambda: str(states()), every_s=EVERY_S)
     for db in (http.get("processes/shop:db").json[0], desk.rpc().supvisors.why("shop:db")):
         assert (db["statename"], db["addresses"]) == ("RUNNING", ["far"])
     assert http.get("applications/shop").json["statename"] == "RUNNING"
@@ -343,7 +348,9 @@ def test_without_a_director_a_member_shows_the_last_known_state_and_why(
     began = now()
     for name in DIRECTORS:
         hosts.by_name[name].rpc().supervisor.stopProcess("supvisors")
-    wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
+    wait_for(
+        lambda: through(hosts, "far") == through(hosts, "desk") == "", hosts.logs, every_s=EVERY_S
+    )
     assert_mentions(
         hosts.status("far")["warnings"][0], "cannot reach", "(d1, d2, d3)", "only for far"
     )

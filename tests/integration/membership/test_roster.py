@@ -281,7 +281,7 @@ def check_client(hosts: LiveCluster, client: Client) -> None:
     """Check that the client lists the two remaining hosts, and received each `flip` start once."""
     last = spawned(hosts.by_name["alpha"])[-1]
     wait_for(lambda: last in client.flips["alpha"], "the client still receives events")
-    assert list(client.cluster.addresses) == ["alpha", "beta"]
+    wait_for(lambda: list(client.cluster.addresses) == ["alpha", "beta"], "it lists two hosts")
     assert client.gaps == []
     for name, received in list(client.flips.items()):
         pids = list(received)

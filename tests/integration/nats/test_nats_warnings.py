@@ -68,7 +68,7 @@ def test_wrong_credential_and_missing_permission_warn_until_fixed(
         nats_servers.start()
         with host_on(nats_servers, tmp_path, as_user(nats_servers, NAME)) as hosts:
             wait_reported(hosts, f"this host's NATS credential is wrong or revoked. Hint: {HINT}")
-            assert logged(hosts, "is wrong or revoked") == 1
+            assert wait_for(lambda: logged(hosts, "is wrong or revoked")) == 1
             nats_servers.configure(nats_servers.users(CLUSTER_NAME, [NAME, "other"], ["other"]))
             nats_servers.reload()
             wait_reported(
@@ -79,7 +79,7 @@ def test_wrong_credential_and_missing_permission_warn_until_fixed(
             nats_servers.reload()
             hosts.wait_operation()
             wait_reported(hosts, "the master lease has 1 of 3 replicas")
-            assert logged(hosts, "the master lease has 1 of 3 replicas") == 1
+            assert wait_for(lambda: logged(hosts, "the master lease has 1 of 3 replicas")) == 1
 
 
 def test_agent_rejects_a_new_credential_file_while_others_can_read_it(tmp_path: Path) -> None:

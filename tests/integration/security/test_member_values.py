@@ -91,6 +91,7 @@ def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: Live
         )
     hosts.by_name["m1"].rpc().supervisor.removeProcessGroup("odd")
     wait_for(lambda: too_long not in warnings("d1"), lambda: warnings("d1"), every_s=EVERY_S)
+    wait_for(lambda: hosts.shows("d1")["addresses"]["m1"] == "RUNNING", hosts.logs)
     assert copies(hosts, "shop:db") == ["m1"]
     hosts.by_name["d1"].rpc().supvisors.stop_application("shop")
     assert copies(hosts, "shop:db") == []

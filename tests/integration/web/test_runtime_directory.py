@@ -83,7 +83,8 @@ def test_agent_started_after_a_cleanup_repeats_no_event(host: Host) -> None:
         supervisor.startProcess("supvisors", False)
         events.wait("event", name="crash", state=200)
     assert events.bodies("event", name="radio") == []
-    assert "after=0" not in host.supervisord.agent_log().rpartition("process list received")[2]
+    log = host.supervisord.agent_log
+    wait_for(lambda: "after=0" not in log().rpartition("process list received")[2], log)
     assert host.pid("camera") == camera
     host.anonymous.wait_ready()
 

@@ -145,11 +145,14 @@ class LiveCluster:
         """Return whether all these hosts have connected to each other.
 
         OPERATION does not imply this: a host can follow the master before it reaches a third host.
+        Their clients must show it too, or a late CHECKING would look like the loss of a host.
         """
         return len(names) == 1 or not any(
-            address["address_name"] in names and address["statename"] in ("UNKNOWN", "CHECKING")
+            state in ("UNKNOWN", "CHECKING")
             for name in names
             for address in self.status(name)["addresses"]
+            if address["address_name"] in names
+            for state in (address["statename"], *self.states_of(address["address_name"], name)[-1:])
         )
 
     def kill_host(self, *names: str) -> None:
