@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from dataclasses import replace
 from typing import Any
@@ -14,16 +15,9 @@ from supvisors.supervision.state_dir import other_owner
 
 def own_instance(options: Any) -> Instance:
     """Return the `Instance` that identifies this supervisord, given its `ServerOptions`."""
-    # A relative path no longer leads to the file once supervisord has changed its directory.
-    name = os.path.basename(options.configfile) if isinstance(options.configfile, str) else ""
-    conf = os.path.join(options.here or "", name)
     return replace(
-        configured(
-            conf,
-            options.pidfile,
-            options.server_configs,
-            has_fixed_addresses=options.supvisors.has_fixed_addresses,
-        ),
+        _resolved_paths(options),
+        has_fixed_addresses=options.supvisors.has_fixed_addresses,
         pid=os.getpid(),
         started=start_time(os.getpid()) or 0,
         boot=boot_id(),
@@ -32,6 +26,15 @@ def own_instance(options: Any) -> Instance:
         state_dir=options.supvisors.effective.get("state_dir", "").strip(),
         state_dir_option=options.supvisors.state_dir_option,
     )
+
+
+@functools.lru_cache(maxsize=1)
+def _resolved_paths(options: Any) -> Instance:
+    """Follow the links once for each start or reload, because their file system may hang later."""
+    # A relative path no longer leads to the file once supervisord has changed its directory.
+    name = os.path.basename(options.configfile) if isinstance(options.configfile, str) else ""
+    conf = os.path.join(options.here or "", name)
+    return configured(conf, options.pidfile, options.server_configs)
 
 
 def state_dir_conflict(options: Any) -> str:
