@@ -153,9 +153,9 @@ def _effects(
         yield f"these programs will now start automatically: {_names(starting)}"
     for group, statuses in conflicting.items():
         yield (
-            "these programs run on several hosts, and will be in conflict: "
-            f"{_names(list(map(lookup.name_of, statuses)))}. Hint: to keep one copy of each, apply "
-            f"the rules and run: {_keep_command(view, new, group, statuses)}"
+            "these programs run on several hosts, but may now have only one copy: "
+            f"{_names(list(map(lookup.name_of, statuses)))}. The cluster may stop the others. "
+            f"Hint: if it reports a conflict, run: {_keep_command(view, new, group, statuses)}"
         )
     groups = {status.application_name for status in view.processes}
     # The files of members are not known here, so their groups may remain.
