@@ -48,7 +48,7 @@ from supvisors.supervision.pid_table import (
     survivors,
 )
 from supvisors.supervision.process_group import ProcessGroup
-from supvisors.supervision.process_tree import ProcessTree, read_stat
+from supvisors.supervision.process_tree import ProcessTree, is_file_helper, read_stat
 
 #: By the state of supervisord's process in proc(5).
 _CAUSES: Final = {
@@ -165,7 +165,7 @@ class SupervisordWatch:
         has_new_child = any(
             each.pid not in listed
             and boot_ns(each.started + 1) >= self._link.responded_ns
-            and not _is_guard(each.pid)
+            and not (_is_guard(each.pid) or is_file_helper(each.pid))
             for each in tree.family(supervisord_pid)
             if each.parent == supervisord_pid and each.state != "Z"
         )

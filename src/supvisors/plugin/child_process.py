@@ -11,7 +11,10 @@ import os
 import signal
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final, NoReturn
+
+from supvisors.supervision.process_tree import FILE_HELPER_NAME
 
 #: How long supervisord waits for a child while it starts or exits.
 WAIT_TIMEOUT_S: Final = 2.0
@@ -83,6 +86,9 @@ def _run_as_child(work: Callable[[], None]) -> NoReturn:
         # A child that hangs must not keep supervisord's ports and pipes open.
         signal.set_wakeup_fd(-1)
         os.closerange(0, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+        # Unlike /proc/self/comm, this stays writable when supervisord has changed its user.
+        with suppress(OSError), open("/proc/thread-self/comm", "wb") as name:
+            name.write(FILE_HELPER_NAME)
         work()
         code = 0
     except OSError as error:

@@ -35,17 +35,23 @@ class FileComparison:
         self._child.attach(supervisord.options)
         self._next_s = 0.0
         self._compared: list[Any] = []
-        self._is_current = False
-        self._differing: list[str] | None = []  # None if the files are invalid
-
-    def differs(self, names: list[str]) -> bool:
-        """Return whether any of these groups differed at the last comparison."""
-        self._refresh()
-        return self._differing is None or any(name in self._differing for name in names)
+        self._differing: list[str] | None = None  # None if unknown, or if the files are invalid
 
     def agrees(self, names: list[str]) -> bool:
-        """Return whether these groups were found to agree, since the last reread or update."""
-        return not self.differs(names) and self._is_current
+        """Return whether the files were found to define these groups as they are loaded.
+
+        This also starts the next comparison when it is due. A reread or update discards the result.
+        """
+        if self._has_other_configs():
+            self._child.kill()
+            self._differing = None
+            self._next_s = 0.0
+        if not self._child.pid and time.monotonic() >= self._next_s:
+            self._compared = self._configs()
+            self._next_s = time.monotonic() + PERIOD_S
+            self._result.seek(0)
+            self._child.start(self._compare_as_child)
+        return self._differing is not None and set(names).isdisjoint(self._differing)
 
     def close(self) -> None:
         """Cancel a running comparison, before supervisord exits or reloads."""
@@ -65,17 +71,8 @@ class FileComparison:
     def _has_other_configs(self) -> bool:
         return list(map(id, self._configs())) != list(map(id, self._compared))
 
-    def _refresh(self) -> None:
-        if self._has_other_configs():
-            self._is_current = False
-            self._next_s = 0.0
-        if not self._child.pid and time.monotonic() >= self._next_s:
-            self._compared = self._configs()
-            self._next_s = time.monotonic() + PERIOD_S
-            self._result.seek(0)
-            self._child.start(self._compare_as_child)
-
     def _compare_as_child(self) -> None:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
         signal.alarm(TIMEOUT_S)
         self._guard.detach_logger()
         options = self._supervisord.options
@@ -93,6 +90,5 @@ class FileComparison:
         if code or self._has_other_configs():
             return
         self._differing, sections, cpu_s = json.loads(self._result.readline())
-        self._is_current = True
         self._supervisord.options.supvisors_sections = sections
         self._next_s = max(self._next_s, time.monotonic() + cpu_s / CPU_SHARE_MAX)

@@ -168,7 +168,7 @@ class GroupUpdate:
         """Return the warning about an update that was interrupted or reverted, if there is one."""
         is_attended = time.monotonic() < self._requested_s + COMMAND_SILENCE_S
         if self._state == "finished":
-            return self._outdated_warning()
+            return self._earlier_warning()
         if self._state == "unfinished" and is_attended:
             return None
         update = self._update
@@ -180,7 +180,7 @@ class GroupUpdate:
             restored = (c.name for c in self._announced if c.old == self._loaded_config(c.name))
             self._runs.files.unfinished_groups -= set(restored)
             self._report_stages()
-            return None
+            return self._earlier_warning()
         subject = f"the update of {', '.join(names)[:100]}"
         if self._state == "unfinished":
             hint = "run 'supvisors cluster update' again"
@@ -192,20 +192,20 @@ class GroupUpdate:
             "restore or correct the files, and then run 'supvisors cluster update'",
         )
 
-    def _outdated_warning(self) -> Notice | None:
-        """Return a warning if groups whose last update has not succeeded differ from their files.
+    def _earlier_warning(self) -> Notice | None:
+        """Return a warning about the groups whose last update has ended without a success.
 
         A supervisord that restarts during or after such an update loads the failed release. That
-        agrees with the files until they are restored, so agreement does not end the comparisons.
+        agrees with the files, so only a successful update ends this warning.
         """
         names = sorted(self._runs.files.unfinished_groups)
-        if not names or not self.comparison.differs(names):
+        if not names:
             return None
         return Notice(
-            "definitions_outdated",
-            f"the loaded definitions of {', '.join(names)[:100]} differ from the configuration "
-            "files, and their last update has not succeeded on this host",
-            "run 'supvisors cluster update'",
+            "update_not_confirmed",
+            f"the last update of {', '.join(names)[:100]} did not succeed on this host, so the "
+            "loaded definitions or the files may be those of a failed release",
+            "make sure that the files are correct, and then run 'supvisors cluster update'",
         )
 
     # --- the files -------------------------------------------------------------------------

@@ -10,6 +10,8 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Final, NamedTuple
 
+#: The name in /proc/PID/comm of a child of supervisord that reads or writes files for the plugin.
+FILE_HELPER_NAME: Final = b"supvisors-files"
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 
@@ -97,6 +99,15 @@ def has_other_end(pipe: int) -> bool:
     poller = select.poll()
     poller.register(pipe, 0)  # only errors and hang-ups
     return not poller.poll(0)
+
+
+def is_file_helper(pid: int) -> bool:
+    """Return whether a process has `FILE_HELPER_NAME`; raise OSError if it does not exist.
+
+    Such a process has the command line of supervisord, but never becomes a program.
+    """
+    with open(f"/proc/{pid}/comm", "rb") as stream:
+        return stream.read().rstrip() == FILE_HELPER_NAME
 
 
 def all_pids() -> list[int]:

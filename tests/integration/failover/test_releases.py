@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -12,10 +13,12 @@ from typing import BinaryIO, Final
 
 import pytest
 
+from supvisors.cli.setup.interpreter_search import running_with
+from supvisors.plugin import file_comparison
 from tests.support.cli.harness import run, start
 from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import TIMEOUT_S, wait_for
-from tests.support.live.managed import managed
+from tests.support.live.managed import managed, wait_copies
 from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.slow
@@ -189,6 +192,7 @@ def test_a_bad_release_is_reverted_in_place_or_kept_there(tmp_path: Path) -> Non
         shop.wait_warnings("update_reverted", 3)
         shop.write(web="v1", worker="v1")
         shop.wait_warnings("update_reverted", 0)
+        shop.wait_unfinished()
 
         shop.write(web="broken")
         shop.update("--no-revert", status=1)
@@ -218,17 +222,18 @@ def test_a_standby_that_has_loaded_a_reverted_release_warns_until_it_is_updated(
             shop.wait_warnings("update_reverted", 3)
             shop.hosts.by_name["beta"].ctl(loaded_by)
         shop.wait_warnings("update_reverted", 2)
+        shop.wait_warnings("update_not_confirmed", 1)
         shop.hosts.wait_operation()
 
         shop.write(web="v1")
         shop.wait_warnings("update_reverted", 0)
-        shop.wait_warnings("definitions_outdated", 1)
-        (warning,) = shop.hosts.warnings_with("gamma", "definitions_outdated")
+        shop.wait_warnings("update_not_confirmed", 1)
+        (warning,) = shop.hosts.warnings_with("gamma", "update_not_confirmed")
         assert_mentions(warning, "beta", "shop", "supvisors cluster update")
         shop.wait_unfinished("beta")
         shop.hosts.wait_consistent()
         shop.update()
-        shop.wait_warnings("definitions_outdated", 0)
+        shop.wait_warnings("update_not_confirmed", 0)
         shop.wait_unfinished()
         shop.run("move", "shop", "beta")
         assert shop.starts() == ["start web v1 beta"]
@@ -260,23 +265,6 @@ def block_reader(fifo: Path) -> BinaryIO:
     return os.fdopen(descriptor, "wb")
 
 
-def test_a_configuration_file_that_hangs_after_a_revert_does_not_block_supervisord(
-    tmp_path: Path,
-) -> None:
-    include = f"[include]\nfiles = {tmp_path}/*.remote"
-    with open_shop(tmp_path, "web", count=1) as shop:
-        shop.write(web="broken", other=include)
-        shop.update(status=1)
-        fifo = tmp_path / "hung.remote"
-        os.mkfifo(fifo)
-        with block_reader(fifo):
-            shop.write(web="v1")
-            shop.run("restart", "shop")
-            shop.wait("start web v1 alpha")
-            shop.wait_warnings("update_reverted", 1)
-        shop.wait_warnings("update_reverted", 0)
-
-
 def test_a_comparison_that_began_before_a_revert_does_not_end_its_warning(tmp_path: Path) -> None:
     include = f"[include]\nfiles = {tmp_path}/*.remote"
     with open_shop(tmp_path, "web", count=1) as shop:
@@ -294,6 +282,55 @@ def test_a_comparison_that_began_before_a_revert_does_not_end_its_warning(tmp_pa
             shop.hosts.by_name["alpha"].stop()
             with pytest.raises(BrokenPipeError):  # the reader does not outlive supervisord
                 os.write(writer.fileno(), b"\n")
+
+
+@contextmanager
+def hung_comparison(directory: Path, count: int) -> Iterator[tuple[Shop, BinaryIO]]:
+    """Revert a release, stop the shop, and then let an included file hang on alpha."""
+    with open_shop(directory, "web", count=count) as shop:
+        shop.write(web="broken", other="[include]\nfiles = %(here)s/*.remote")
+        shop.update(status=1)
+        shop.run("stop", "shop")
+        os.mkfifo(directory / "alpha/hung.remote")
+        with block_reader(directory / "alpha/hung.remote") as writer:
+            yield shop, writer
+
+
+def test_a_hung_comparison_does_not_block_supervisord(tmp_path: Path) -> None:
+    with hung_comparison(tmp_path, 1) as (shop, writer):
+        shop.write(web="v1")
+        shop.run("start", "shop")
+        shop.wait("start web v1 alpha")
+        shop.wait_warnings("update_reverted", 1)
+        writer.close()
+        shop.wait_warnings("update_reverted", 0)
+
+
+def test_a_hung_comparison_does_not_keep_a_start_on_a_stalled_host(tmp_path: Path) -> None:
+    with hung_comparison(tmp_path, 3) as (shop, writer):
+        shop.hosts.signal_supervisord("alpha", signal.SIGSTOP)
+        with shop.running("start", "shop"):
+            wait_for(lambda: not shop.starts()[-1].endswith("alpha"), shop.hosts.logs)
+        os.write(writer.fileno(), b"\n")  # fails if the start had to wait for the reader's timeout
+
+
+def test_a_hung_comparison_does_not_keep_the_warning_after_an_update(tmp_path: Path) -> None:
+    with hung_comparison(tmp_path, 1) as (shop, _):
+        shop.write(web="v1")
+        shop.update()
+        wait_for(
+            lambda: not shop.hosts.warnings_with("alpha", "update_reverted"),
+            timeout_s=file_comparison.TIMEOUT_S / 2,
+        )
+
+
+def test_a_hung_comparison_is_not_mistaken_for_its_killed_supervisord(tmp_path: Path) -> None:
+    with hung_comparison(tmp_path, 1) as (shop, _):
+        alpha = shop.hosts.by_name["alpha"]
+        alpha.kill()
+        assert running_with(str(alpha.conf), {os.getuid()}) == []
+        shop.write(web="v1")
+        alpha.start()
 
 
 def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_path: Path) -> None:
@@ -353,6 +390,20 @@ def test_a_rolling_restart_ends_at_a_crash_within_the_healthy_time(tmp_path: Pat
             (tmp_path / "web.v1.alpha").touch()
             assert command.wait(120) == 1
         assert shop.journal("stopping") == ["stopping web v1 alpha"]
+
+
+def test_a_return_to_one_instance_announces_the_stop_of_the_added_replicas(tmp_path: Path) -> None:
+    rules = tmp_path / "new.xml"
+    with open_shop(tmp_path, "web", "spread", count=2) as shop:
+        rules.write_text(RULES.format(failover="spread", web=EACH))
+        shop.run("rules", "apply", str(rules), "--yes")
+        shop.wait("start web v1 beta")
+        wait_copies(shop.hosts, "shop:web", ["alpha", "beta"])
+        shop.hosts.wait_consistent()
+        rules.write_text(RULES.format(failover="spread", web=""))
+        assert_mentions(shop.run("rules", "apply", str(rules), "--yes"), "shop:web", "may stop")
+        shop.wait("end web v1 beta")
+        assert shop.journal("stopping") == ["stopping web v1 beta"]
 
 
 def test_unmanaged_programs_keep_running_or_stay_stopped(tmp_path: Path) -> None:

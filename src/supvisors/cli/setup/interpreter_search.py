@@ -30,7 +30,7 @@ from supvisors.files.exposure import exposed
 from supvisors.files.reading import read_end
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
 from supvisors.supervision.pid_table import boot_ns, start_time
-from supvisors.supervision.process_tree import all_pids
+from supvisors.supervision.process_tree import all_pids, is_file_helper
 
 #: In systemd's order of precedence.
 UNIT_DIRECTORIES = (
@@ -109,7 +109,7 @@ def running_with(file: str, users: Container[int]) -> list[Interpreter]:
     found = {}
     for pid in all_pids():
         with suppress(OSError, UnknownInterpreterError):
-            if _supervisord_arguments(pid) is None:
+            if _supervisord_arguments(pid) is None or is_file_helper(pid):
                 continue
             if not (uses_file(pid, file) or _has_moved_from(pid, file)):
                 continue
