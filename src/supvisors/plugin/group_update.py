@@ -139,6 +139,8 @@ class GroupUpdate:
         elif step == "revert":
             self._revert()
         elif not self._update.batches:
+            if is_up_to_date and digest != self._announced_digest:
+                self._state = "finished"  # a later command has found nothing to change
             if self._state != "reverted" and (is_up_to_date or digest == self._applied_digest):
                 self._runs.files.unfinished_groups = frozenset()
             self._update = _Update(Trial(self._tracker))

@@ -21,6 +21,7 @@ import os
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from supvisors.domain.notice import Notice
@@ -162,13 +163,17 @@ class RunFiles:
 
     def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
         """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
-        if not self._writer.wait():
-            return
-        self._next_write_s = 0.0
-        self.save_stops(stops)
-        if self._writer.wait():
-            self.save_runs(ended_runs)
-            self._writer.wait()
+        saves = (
+            partial(self.save_stops, stops),
+            partial(self.save_runs, ended_runs),
+            self.save_unfinished_groups,
+        )
+        for save in saves:
+            if not self._writer.wait():
+                return
+            self._next_write_s = 0.0
+            save()
+        self._writer.wait()
 
     def _note_result(self, code: int) -> None:
         if not code:

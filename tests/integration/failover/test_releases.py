@@ -252,6 +252,17 @@ def test_an_update_without_changes_ends_a_failed_one_on_a_rebooted_host(tmp_path
         shop.wait_unfinished()
 
 
+def test_an_update_of_the_restored_files_ends_several_failed_ones(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(web="broken", other=section("extra", "v1"))
+        shop.update(status=1)
+        shop.write(web="broken")
+        shop.update(status=1)
+        shop.write(web="v1")
+        shop.update()
+        shop.wait_unfinished()
+
+
 def block_reader(fifo: Path) -> BinaryIO:
     """Wait for a reader of a FIFO, and remove it. The reader hangs until the result is closed."""
 
@@ -314,10 +325,10 @@ def test_a_hung_comparison_does_not_keep_a_start_on_a_stalled_host(tmp_path: Pat
         os.write(writer.fileno(), b"\n")  # fails if the start had to wait for the reader's timeout
 
 
-def test_a_hung_comparison_does_not_keep_the_warning_after_an_update(tmp_path: Path) -> None:
+def test_a_hung_comparison_does_not_keep_the_warning_after_a_reread(tmp_path: Path) -> None:
     with hung_comparison(tmp_path, 1) as (shop, _):
         shop.write(web="v1")
-        shop.update()
+        shop.hosts.by_name["alpha"].ctl("reread")
         wait_for(
             lambda: not shop.hosts.warnings_with("alpha", "update_reverted"),
             timeout_s=file_comparison.TIMEOUT_S / 2,

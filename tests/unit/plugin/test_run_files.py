@@ -12,7 +12,6 @@ from supervisor.options import ServerOptions
 
 from supvisors.daemon.log import Log
 from supvisors.domain.runs import Instruction, Instructions
-from supvisors.plugin import run_files
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.run_files import RunFiles
 from supvisors.storage.saved_records import SavedRecords
@@ -43,10 +42,7 @@ def test_reads_the_instructions_that_the_agent_has_saved(tmp_path: Path, logger:
     assert logger.getvalue() == b""
 
 
-def test_unfinished_groups_are_written_again_after_a_failure(
-    tmp_path: Path, logger: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(run_files, "RETRY_S", 0)
+def test_unfinished_groups_are_written_again_after_a_failure(tmp_path: Path, logger: Any) -> None:
     files = files_in(tmp_path / "state", logger)
     files.unfinished_groups = frozenset({"shop"})
     files.save_unfinished_groups()
@@ -54,8 +50,6 @@ def test_unfinished_groups_are_written_again_after_a_failure(
     assert files.problem
 
     (tmp_path / "state").mkdir()
-    files.save_unfinished_groups()
-    wait_for((tmp_path / "state/unfinished_groups.json").exists)
     files.close(frozenset(), ())
     successor = files_in(tmp_path / "state", logger)
     successor.load_unfinished_groups()
