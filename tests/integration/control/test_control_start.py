@@ -15,6 +15,7 @@ from tests.support.live.managed import (
     changes,
     managed,
     pid_of,
+    programs,
     received_bodies,
     wait_copies,
     wait_stages,
@@ -41,8 +42,14 @@ APPLICATIONS: Final = ("storage", "ingest", "shop", "watch")
 
 
 def test_applications_start_stop_and_restart_in_the_order_of_the_rules(tmp_path: Path) -> None:
-    with managed(tmp_path) as hosts:
-        hosts.start()
+    loader = f"sh -c 'until sleep 0.3; [ -e {tmp_path}/proceed ]; do :; done'"
+    with managed(tmp_path, written=programs(commands={"loader": loader})) as hosts:
+        for host in hosts.by_name.values():
+            host.launch()
+        # An agent publishes no application until it has reached all hosts (semantics, section 2).
+        wait_for(lambda: all(ended(hosts, n, "storage", 0) == "STARTING" for n in hosts.names))
+        (tmp_path / "proceed").touch()
+        hosts.wait_operation()
         master = hosts.status("beta")["master"]
         started(hosts, master)
         begin = now()
