@@ -207,7 +207,8 @@ def test_orphan_that_exits_for_a_move_is_not_restarted_by_the_adopting_superviso
         {"database": f"sh {script}"},
         {"database": "autorestart = unexpected\nstopwaitsecs = 60"},
     )
-    with managed(tmp_path, RULES, written=written) as hosts:
+    # Nothing on beta responds until its new supervisord has started. It must not time out by then.
+    with managed(tmp_path, RULES, "inactivity_ticks = 15", written) as hosts:
         watched = Watched(hosts, tmp_path)
         beta = hosts.by_name["beta"]
 
