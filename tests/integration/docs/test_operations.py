@@ -224,7 +224,7 @@ def has_version_warning(hosts: LiveCluster, name: str) -> bool:
 
 
 def back_up(root: Path, command: str) -> None:
-    """Run `tar`, and repeat it as the guide says if a file has changed, which gives status 1."""
+    """Run `tar`, and repeat it as documented if a file has changed, which gives status 1."""
 
     def is_complete() -> bool:
         status, output = run(root, "sh", "-c", command)
