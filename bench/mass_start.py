@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from supvisors.agent import handlers
-from supvisors.agent.forked import TIMEOUT_S
+from supvisors.agent.serving.forked import TIMEOUT_S
 from tests.support.agent.contexts import STRATEGIES
 from tests.support.core import large
 

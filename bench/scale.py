@@ -25,7 +25,7 @@ from pathlib import Path
 
 from bench.goals import Goal, Scorecard
 from bench.table import row
-from supvisors.agent.forked import TIMEOUT_S
+from supvisors.agent.serving.forked import TIMEOUT_S
 from supvisors.core.protocol.outputs import Output
 from tests.support.core.large import PROCESSES, CoreWithManyPeers
 

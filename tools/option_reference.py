@@ -10,7 +10,7 @@ from supvisors.config.digests import SHARED
 from supvisors.config.hooks import HOOK_OPTIONS
 from supvisors.config.http import HTTP_OPTIONS
 from supvisors.config.table import OPTIONS, Option, OptionKind
-from supvisors.plugin.config_hook import FACTORY
+from supvisors.plugin.config.config_hook import FACTORY
 from supvisors.plugin.rpc import access
 
 TARGET = Path(__file__).parents[1] / "docs" / "options.md"

@@ -151,14 +151,13 @@ ALLOWED = {
         "api client config domain files text supervision storage.tokens daemon wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
-    "recording": _allow("core.protocol.outputs journal domain publisher daemon wire", "msgspec"),
+    "cli.recording": _allow(
+        "core.protocol.outputs journal domain publisher daemon wire", "msgspec"
+    ),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
-        "client config plugin.program_kind "
-        "keys domain plugin.config_hook plugin.rpc publisher "
-        "recording rules files text supervision "
-        "storage daemon "
-        "utils web.startup wire",
+        "client config plugin.config.config_hook plugin.config.program_kind plugin.rpc "
+        "keys domain publisher rules files text supervision storage daemon utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),
 }

@@ -61,7 +61,8 @@ def test_the_table_names_only_existing_modules() -> None:
 
 def test_import_table_has_a_row_for_every_package() -> None:
     rows = {name for name in ALLOWED if not name.startswith(("core.", "api."))}
-    assert rows == {*packages(), "agent.dump", "agent.handlers", "domain.schedule"}
+    inner_rows = {"agent.dump", "agent.handlers", "cli.recording", "domain.schedule"}
+    assert rows == {*packages(), *inner_rows}
 
 
 def test_rows_only_refer_to_earlier_rows() -> None:
@@ -102,10 +103,10 @@ def test_rows_only_refer_to_earlier_rows() -> None:
         ("supvisors.plugin.tap.tap", "import zmq"),
         ("supvisors.plugin.tap.tap", "from supvisors.domain.model import ProcessState"),
         ("supvisors.bus.codec", "from supvisors.core.core import Core"),
-        ("supvisors.agent.tap_link", "from supvisors.plugin import records"),
+        ("supvisors.agent.supervisord.tap_link", "from supvisors.plugin import records"),
         ("supvisors.core.state.process_table", "from supvisors.core import cluster"),
         ("supvisors.publisher", "from supvisors.core import Core"),
-        ("supvisors.client.subscriber", "from supvisors.agent.tap_link import Link"),
+        ("supvisors.client.subscriber", "from supvisors.agent.supervisord.tap_link import Link"),
         ("supvisors.client.subscriber", "import supvisors.agent"),
         ("supvisors.cli.commands.check", "from supvisors.core import Core"),
         ("supvisors.cli.commands.check", "from supvisors.plugin import tap"),
@@ -125,8 +126,8 @@ def test_a_forbidden_import_is_reported(module: str, line: str) -> None:
     [
         ("supvisors.core.state.process_table", "from supvisors.core.state import process"),
         ("supvisors.plugin.tap.tap", "from supervisor import events"),
-        ("supvisors.cli.commands.check", "from supvisors.plugin.config_hook import collect"),
-        ("supvisors.cli.commands.check", "from supvisors.plugin import config_hook"),
+        ("supvisors.cli.commands.check", "from supvisors.plugin.config.config_hook import collect"),
+        ("supvisors.cli.commands.check", "from supvisors.plugin.config import config_hook"),
         ("supvisors.cli.commands.check", "from supvisors import __version__"),
     ],
 )

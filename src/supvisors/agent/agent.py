@@ -19,26 +19,26 @@ import zmq
 
 from supvisors import __version__
 from supvisors.agent import handlers
-from supvisors.agent.alarms import Alarms
 from supvisors.agent.backup_file import BackupFile
-from supvisors.agent.command_runner import CommandRunner, Invocation
-from supvisors.agent.control_socket import ControlSocket, command_log_fields
-from supvisors.agent.director_role import check_director
 from supvisors.agent.handlers.queries import cluster_summary, metrics
 from supvisors.agent.input_trace import InputTrace
-from supvisors.agent.join import JoinService
-from supvisors.agent.local_actions import LocalActions
-from supvisors.agent.maintenance import HostMaintenance
-from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanProbeServer
-from supvisors.agent.own_machine import OwnMachine
-from supvisors.agent.peers import PeerBus
-from supvisors.agent.router import Router
-from supvisors.agent.rules_source import RulesSource
-from supvisors.agent.section_rules import SectionWatch
-from supvisors.agent.statistics import LocalStatistics
-from supvisors.agent.supervisord_watch import SupervisordWatch
-from supvisors.agent.tap_frames import CallFrame, HelloFrame
-from supvisors.agent.tap_link import TapLink
+from supvisors.agent.machine.own_machine import OwnMachine
+from supvisors.agent.machine.statistics import LocalStatistics
+from supvisors.agent.membership.director_role import check_director
+from supvisors.agent.membership.join import JoinService
+from supvisors.agent.network.peers import PeerBus
+from supvisors.agent.serving.alarms import Alarms
+from supvisors.agent.serving.command_runner import CommandRunner, Invocation
+from supvisors.agent.serving.control_socket import ControlSocket, command_log_fields
+from supvisors.agent.serving.router import Router
+from supvisors.agent.stored_rules.rules_source import RulesSource
+from supvisors.agent.stored_rules.section_rules import SectionWatch
+from supvisors.agent.supervisord.local_actions import LocalActions
+from supvisors.agent.supervisord.maintenance import HostMaintenance
+from supvisors.agent.supervisord.orphan_keeper import OrphanKeeper, OrphanProbeServer
+from supvisors.agent.supervisord.supervisord_watch import SupervisordWatch
+from supvisors.agent.supervisord.tap_frames import CallFrame, HelloFrame
+from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED

@@ -14,13 +14,12 @@ import zmq
 
 from supvisors import __version__
 from supvisors.agent.agent import EXIT_GONE, Agent, CurrentConfig
-from supvisors.agent.director_role import with_public_keys
-from supvisors.agent.engines import interest_of, make_engine
-from supvisors.agent.input_limits import input_limit
 from supvisors.agent.input_trace import InputTrace
-from supvisors.agent.liveness_monitor import LivenessMonitor
-from supvisors.agent.peers import PeerBus
-from supvisors.agent.rules_source import RulesSource
+from supvisors.agent.membership.director_role import with_public_keys
+from supvisors.agent.network.engines import interest_of, make_engine
+from supvisors.agent.network.input_limits import input_limit
+from supvisors.agent.network.liveness_monitor import LivenessMonitor
+from supvisors.agent.network.peers import PeerBus
 from supvisors.agent.startup import (
     StartupError,
     keys_in,
@@ -35,8 +34,9 @@ from supvisors.agent.startup import (
     read_rules,
     read_settings,
 )
-from supvisors.agent.tap_frames import CallFrame, HelloFrame
-from supvisors.agent.tap_link import TapLink
+from supvisors.agent.stored_rules.rules_source import RulesSource
+from supvisors.agent.supervisord.tap_frames import CallFrame, HelloFrame
+from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.bus import LocalAgent, NatsFact, ResponseCallback
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import Core, CoreOptions, PeerLimits, Policy

@@ -15,9 +15,9 @@ import sys
 from supvisors.agent.agent import EXIT_GONE
 from supvisors.agent.factory import start_agent
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
+from supvisors.agent.machine.time_slice import shorten_time_slice
 from supvisors.agent.startup import StartupError
-from supvisors.agent.tap_link import TapError
-from supvisors.agent.time_slice import shorten_time_slice
+from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.supervision import run_directory

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 import zmq
 
-from supvisors.agent.tap_frames import HelloFrame
+from supvisors.agent.supervisord.tap_frames import HelloFrame
 from supvisors.bus.zmq.sockets import BusPortInUseError, allow_peers
 from supvisors.config import (
     ConfigError,

@@ -12,17 +12,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from supvisors.plugin import config_hook
-from supvisors.plugin.agent_program import leave_agent_out_of_stop_all
 from supvisors.plugin.assembly import Assembly
-from supvisors.plugin.event_listeners import hide_own_programs
+from supvisors.plugin.config import config_hook
+from supvisors.plugin.control.start_commands import check_start_commands
+from supvisors.plugin.control.stop_commands import extend_stop_commands
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_programs.agent_program import leave_agent_out_of_stop_all
+from supvisors.plugin.own_programs.event_listeners import hide_own_programs
 from supvisors.plugin.rpc import access
 from supvisors.plugin.rpc.callers import track_callers
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.plugin.rpc.responses import fix_content_length
-from supvisors.plugin.tap.start_commands import check_start_commands
-from supvisors.plugin.tap.stop_commands import extend_stop_commands
 
 __all__ = ["make_supvisors_rpcinterface"]
 

@@ -18,18 +18,18 @@ from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.runs import COMMAND_TIMEOUT_S, CheckOutcome, RunCommand
-from supvisors.plugin.command_line import without_command_line
-from supvisors.plugin.config_hook import (
+from supvisors.plugin.config.config_hook import (
     allows_root,
     check_command,
     process_num_of,
     section_of,
     working_directory,
 )
-from supvisors.plugin.group_update import GroupUpdate
-from supvisors.plugin.notify_socket import VARIABLES
-from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
-from supvisors.plugin.tap.run_control import RunControl
+from supvisors.plugin.control.command_line import without_command_line
+from supvisors.plugin.control.notify_socket import VARIABLES
+from supvisors.plugin.control.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
+from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.update.group_update import GroupUpdate
 from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
 #: The maximum number of bytes that one request reads from a log.

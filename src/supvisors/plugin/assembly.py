@@ -13,28 +13,28 @@ from supervisor import events
 from supervisor.options import VERSION
 
 from supvisors import __version__
-from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
-from supvisors.plugin.agent_program import AgentProgram, is_own_program
-from supvisors.plugin.group_update import GroupUpdate
+from supvisors.plugin.config import config_hook
+from supvisors.plugin.config.own_instance import own_instance
+from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.control.process_hooks import hooks_of, monotonic_ns
+from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.http_program import HttpProgram
-from supvisors.plugin.liveness_file import ProbeFile
-from supvisors.plugin.own_instance import own_instance
-from supvisors.plugin.pid_table import PidTable
+from supvisors.plugin.main_loop.stale_descriptors import unregister_stale_descriptors
+from supvisors.plugin.main_loop.wake import Wakeups
+from supvisors.plugin.own_programs.agent_program import AgentProgram, is_own_program
+from supvisors.plugin.own_programs.http_program import HttpProgram
+from supvisors.plugin.recovery.liveness_file import ProbeFile
+from supvisors.plugin.recovery.orphans import Takeover
+from supvisors.plugin.recovery.pid_table import PidTable
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import register_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
-from supvisors.plugin.rule_sections import sections_of
-from supvisors.plugin.runtime_directory import RuntimeDirectory
-from supvisors.plugin.stale_descriptors import unregister_stale_descriptors
-from supvisors.plugin.tap.orphans import Takeover
-from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns
 from supvisors.plugin.tap.ring import TAP_VERSION
-from supvisors.plugin.tap.run_control import RunControl
+from supvisors.plugin.tap.runtime_directory import RuntimeDirectory
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
-from supvisors.plugin.wake import Wakeups
+from supvisors.plugin.update.group_update import GroupUpdate
 from supvisors.supervision.liveness_probe import ProbePort
 from supvisors.supervision.run_json import instructions_from_json, report_to_json
 from supvisors.text.expansion import without_environment

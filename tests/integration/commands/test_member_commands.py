@@ -159,7 +159,7 @@ def test_a_url_with_credentials_changes_the_log_level_of_that_agent_only(
     wait_for(lambda: " debug " in since("debug"), desk.agent_log)
     assert since("error").splitlines()[0].endswith("level=debug")
     assert (
-        phrase("log level changed", "agent/local_actions.py")
+        phrase("log level changed", "agent/supervisord/local_actions.py")
         not in star.hosts.by_name["hub"].agent_log()
     )
 

@@ -14,7 +14,7 @@ from typing import BinaryIO, Final
 import pytest
 
 from supvisors.cli.setup.interpreter_search import running_with
-from supvisors.plugin import file_comparison
+from supvisors.plugin.update import file_comparison
 from tests.support.cli.harness import run, start
 from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import TIMEOUT_S, wait_for

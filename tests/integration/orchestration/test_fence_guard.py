@@ -16,7 +16,7 @@ from typing import Final
 import psutil
 import pytest
 
-from supvisors.plugin.fence_guards import FenceGuard
+from supvisors.plugin.control.fence_guards import FenceGuard
 from supvisors.supervision import fence_guard
 from supvisors.supervision.fence_guard import Message, now_s, renew_guards, socket_prefix
 from tests.support.live.harness import TIMEOUT_S, alive, wait_for

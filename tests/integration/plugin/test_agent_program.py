@@ -254,7 +254,7 @@ def test_fact_10_unknown_agent_user_does_not_stop_other_programs(
 #: Puts a directory where the socket is to be.
 SPOIL = """
 import os
-from supvisors.plugin import config_hook
+from supvisors.plugin.config import config_hook
 
 def make_rpcinterface(supervisord):
     os.makedirs(config_hook.PATHS.tap, exist_ok=True)
@@ -303,7 +303,7 @@ def test_an_agent_that_is_slow_to_start_is_not_replaced(host: LiveHost) -> None:
     """
     )
     host.start()
-    assert phrase("killed and restarted", "plugin/agent_program.py") not in host.log()
+    assert phrase("killed and restarted", "plugin/own_programs/agent_program.py") not in host.log()
 
 
 @pytest.mark.parametrize(("startsecs", "state"), [(1, "RUNNING"), (600, "STARTING")])

@@ -28,7 +28,7 @@ OWN = f"""
 
 #: Lowers the maximum backoff, so that thirty kills take only seconds.
 SHORT_BACKOFF = """
-from supvisors.plugin import own_program
+from supvisors.plugin.own_programs import own_program
 
 assert own_program.BACKOFF_MAX_S > 0.3
 own_program.BACKOFF_MAX_S = 0.3

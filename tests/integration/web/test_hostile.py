@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from starlette.requests import Request
 
-from supvisors.agent.forked import WAITING_MAX
+from supvisors.agent.serving.forked import WAITING_MAX
 from supvisors.web import limits
 from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError

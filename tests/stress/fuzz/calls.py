@@ -27,7 +27,7 @@ from supvisors.agent.handlers import (
     Verified,
     perform,
 )
-from supvisors.agent.tap_frames import CallFrame, decode_command
+from supvisors.agent.supervisord.tap_frames import CallFrame, decode_command
 from supvisors.core.protocol.inputs import Started
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import CompleteRequest

@@ -18,8 +18,8 @@ from typing import Any, Final, get_args, get_origin
 import msgspec
 import zmq
 
-from supvisors.agent.engines import make_engine
-from supvisors.agent.event_outbox import EventOutbox
+from supvisors.agent.network.engines import make_engine
+from supvisors.agent.network.event_outbox import EventOutbox
 from supvisors.agent.relay.messages import Follow, RecallEvents, ReplayPage, RunCommand
 from supvisors.api.table import ROUTED
 from supvisors.bus import Bus, LocalAgent

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final, get_args
 
 from supvisors import wire
-from supvisors.agent.event_outbox import read_history
+from supvisors.agent.network.event_outbox import read_history
 from supvisors.agent.relay.messages import Batch, FeedItem, RelayCall, RelayedPage, decode
 from supvisors.bus import Interest, LocalAgent, NatsFact, ResponseCallback
 from supvisors.bus.codec import Envelope

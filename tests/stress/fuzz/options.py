@@ -15,7 +15,7 @@ from supervisor.options import UnhosedConfigParser
 from supvisors.config import OPTIONS, ConfigError, HostFacts, parse_settings
 from supvisors.config.classic import ClassicContext
 from supvisors.config.locate import CLASSIC_NAMES, locate
-from supvisors.plugin.config_hook import (
+from supvisors.plugin.config.config_hook import (
     CHECK_PREFIX,
     PLUGIN_SECTION,
     SECTION,

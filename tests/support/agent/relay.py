@@ -6,10 +6,10 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay.follower import OWN, FeedFollower
 from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.agent.relay.service import RelayService
+from supvisors.agent.serving.command_runner import Invocation
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.bus import ResponseCallback
 from supvisors.core.cluster.directors import Standing

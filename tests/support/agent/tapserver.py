@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from pathlib import Path
 from typing import Any, ParamSpec
 
-from supvisors.agent.tap_frames import TAP_VERSION, CallFrame
-from supvisors.agent.tap_link import TapLink
+from supvisors.agent.supervisord.tap_frames import TAP_VERSION, CallFrame
+from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition

@@ -22,8 +22,8 @@ from typing import Any, Final
 import zmq
 
 from supvisors import __version__
-from supvisors.agent.engines import interest_of, make_engine
-from supvisors.agent.event_outbox import EventOutbox
+from supvisors.agent.network.engines import interest_of, make_engine
+from supvisors.agent.network.event_outbox import EventOutbox
 from supvisors.bus import Bus, LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.nats import client

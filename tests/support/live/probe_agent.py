@@ -23,8 +23,8 @@ from typing import Any
 import msgspec
 
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
-from supvisors.agent.tap_frames import CallFrame
-from supvisors.agent.tap_link import TapLink
+from supvisors.agent.supervisord.tap_frames import CallFrame
+from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.domain.runs import Instructions

@@ -294,7 +294,7 @@ class NatsServers:
         self._outboxes.setdefault(agent.host.address, []).append(event)
 
     def read_history(self, agent: Agent, wanted: HistoryQuery) -> None:
-        """Respond as `agent/event_outbox.py` does. The stream knows of no later incarnation."""
+        """Respond as the agent's event outbox does. The stream knows of no later incarnation."""
 
         def read() -> Input:
             found = self._stream.read(wanted)

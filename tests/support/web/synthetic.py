@@ -18,8 +18,8 @@ from typing import Any
 
 from msgspec import structs
 
-from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import ControlSocket
+from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.serving.control_socket import ControlSocket
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.core.protocol.outputs import EventGap, EventOutput, Publish
 from supvisors.daemon.log import Log

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from supvisors.agent.command_runner import CommandRunner, Invocation
+from supvisors.agent.serving.command_runner import CommandRunner, Invocation
 from supvisors.core.protocol.inputs import Input, MasterRequest
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.daemon.log import Log

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import ControlSocket
-from supvisors.agent.throttle import BURST_S, TIME_SHARE
+from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.serving.control_socket import ControlSocket
+from supvisors.agent.serving.throttle import BURST_S, TIME_SHARE
 from supvisors.api.control_socket import (
     AgentMetrics,
     ClusterSummary,

@@ -11,8 +11,8 @@ from pathlib import Path
 import nats
 import pytest
 
-from supvisors.agent import event_outbox
-from supvisors.agent.event_outbox import EventOutbox, read_history
+from supvisors.agent.network import event_outbox
+from supvisors.agent.network.event_outbox import EventOutbox, read_history
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.nats import jetstream
 from supvisors.bus.nats.connection import NatsOptions

@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 import pytest
 
-from supvisors.agent.forked import WAITING_MAX, ForkedWorker
 from supvisors.agent.handlers import CommandRejectedError
+from supvisors.agent.serving.forked import WAITING_MAX, ForkedWorker
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
 

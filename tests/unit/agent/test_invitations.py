@@ -16,9 +16,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.agent.join import JoinService
+from supvisors.agent.membership.join import JoinService
+from supvisors.agent.serving.command_runner import Invocation
 from supvisors.bus.invitation import (
     Invitation,
     JoinRequest,

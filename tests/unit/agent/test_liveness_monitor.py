@@ -14,9 +14,9 @@ from typing import Literal
 
 import pytest
 
-from supvisors.agent import liveness_monitor as module
-from supvisors.agent.liveness_monitor import REFUSALS, PeerProber
-from supvisors.agent.orphan_keeper import OrphanProbeServer
+from supvisors.agent.network import liveness_monitor as module
+from supvisors.agent.network.liveness_monitor import REFUSALS, PeerProber
+from supvisors.agent.supervisord.orphan_keeper import OrphanProbeServer
 from supvisors.bus.endpoint import Resolver
 from supvisors.config import PROBE_PORT_OFFSET, AddressEntry
 from supvisors.core.protocol.inputs import ProbeReport

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from supvisors import __version__
-from supvisors.agent.maintenance import versions
-from supvisors.agent.tap_frames import HelloFrame
+from supvisors.agent.supervisord.maintenance import versions
+from supvisors.agent.supervisord.tap_frames import HelloFrame
 
 HELLO = HelloFrame(3, "boot", 1, "alpha", "", {}, {})
 NOW = __version__

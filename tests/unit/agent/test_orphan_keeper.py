@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.agent.orphan_keeper import OrphanKeeper
+from supvisors.agent.supervisord.orphan_keeper import OrphanKeeper
 from supvisors.core.protocol.inputs import (
     PeerSnapshot,
     ProcessChanged,

@@ -12,10 +12,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from supvisors.agent import cgroup
-from supvisors.agent import resource_usage as statistics
 from supvisors.agent.checks.probes import MemoryProbe
-from supvisors.agent.resource_usage import UsageMeter
+from supvisors.agent.machine import cgroup
+from supvisors.agent.machine import resource_usage as statistics
+from supvisors.agent.machine.resource_usage import UsageMeter
 from tests.support.live.harness import wait_for
 from tests.support.web.harness import running
 
@@ -30,7 +30,7 @@ signal.pause()
 UNPRIVILEGED = """
 import asyncio, os, sys
 from supvisors.agent.checks.probes import MemoryProbe
-from supvisors.agent.resource_usage import UsageMeter
+from supvisors.agent.machine.resource_usage import UsageMeter
 os.setuid(65534)
 (server,) = UsageMeter().processes({"g:server": int(sys.argv[1])})
 print(server["children"], server["memory_bytes"])

@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.rules_update import apply_rules, update_rules
-from supvisors.agent.rules_source import RulesSource
+from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.core.view import Intent
 from supvisors.domain.model import ExtraArgs

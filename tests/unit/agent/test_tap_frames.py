@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.agent.tap_frames import (
+from supvisors.agent.supervisord.tap_frames import (
     TAP_VERSION,
     CallFrame,
     DoneFrame,

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.agent.tap_frames import TAP_VERSION, DoneFrame
-from supvisors.agent.tap_link import RECONNECT_DELAY_S, TapError
+from supvisors.agent.supervisord.tap_frames import TAP_VERSION, DoneFrame
+from supvisors.agent.supervisord.tap_link import RECONNECT_DELAY_S, TapError
 from supvisors.core.protocol.inputs import (
     GroupRemoved,
     ProcessChanged,
@@ -489,7 +489,7 @@ sys.stdin.read()
 CHILD = """
 import asyncio, sys
 from supvisors.daemon.mapped_position import MappedPosition
-from supvisors.agent.tap_link import TapLink
+from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.daemon.log import Log
 async def main():
     gone = asyncio.get_running_loop().create_future()

@@ -11,7 +11,7 @@ import pytest
 
 PROGRAM = """
 import os, sys, threading
-from supvisors.agent.time_slice import shorten_time_slice
+from supvisors.agent.machine.time_slice import shorten_time_slice
 os.nice(3)
 before = os.getpriority(os.PRIO_PROCESS, 0)
 if sys.argv[1] == "batch":

@@ -18,10 +18,10 @@ import pytest
 import zmq
 
 from supvisors.cli.commands.record import record
+from supvisors.cli.recording.format import Recorder, RecordingEntry, read
 from supvisors.client import Event, Gap, Status, Vanished, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessState, ProcessStatus
-from supvisors.recording.format import Recorder, RecordingEntry, read
 from tests.support.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, run, start, write
 from tests.support.client.agent_publisher import AgentPublisher
 from tests.support.client.fixtures import make_agent

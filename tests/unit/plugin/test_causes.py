@@ -15,7 +15,7 @@ from supvisors.domain.runs import (
     CauseCode,
     ProcessCause,
 )
-from supvisors.plugin.causes import Causes, shutdown_cause
+from supvisors.plugin.control.causes import Causes, shutdown_cause
 
 RUNNING = SupervisorStates.RUNNING
 RESTARTING = SupervisorStates.RESTARTING

@@ -20,8 +20,9 @@ import pytest
 from supervisor.datatypes import name_to_uid
 from supervisor.options import ServerOptions, UnhosedConfigParser
 
-from supvisors.plugin import config_hook, make_supvisors_rpcinterface
-from supvisors.plugin.config_hook import (
+from supvisors.plugin import make_supvisors_rpcinterface
+from supvisors.plugin.config import config_hook
+from supvisors.plugin.config.config_hook import (
     PATHS,
     PROGRAM_SECTION,
     ExpandedOptions,
@@ -369,7 +370,7 @@ server_options = ServerOptions()
 server_options.configfile = sys.argv[1]
 server_options.process_config(do_usage=False)
 [group] = server_options.process_group_configs
-from supvisors.plugin.config_hook import PATHS
+from supvisors.plugin.config.config_hook import PATHS
 print(json.dumps([PATHS.tap, group.process_configs[0].environment]))
 """
 

@@ -18,7 +18,7 @@ import json, sys
 sys.path.append(sys.argv[1])
 import supvisors.plugin, supvisors.supervisorctl
 from supervisor.options import UnhosedConfigParser
-from supvisors.plugin import config_hook
+from supvisors.plugin.config import config_hook
 parser = UnhosedConfigParser()
 config_hook.add_agent_program(parser)
 config_hook.add_http_program(parser, {})

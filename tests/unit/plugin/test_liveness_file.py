@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.liveness_file import ProbeFile
+from supvisors.plugin.recovery.liveness_file import ProbeFile
 from tests.support.plugin.tapserver import Loop
 
 PLACE = "5e" * 32, "*", 65005

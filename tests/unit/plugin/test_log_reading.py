@@ -13,7 +13,7 @@ import pytest
 from supervisor import loggers
 
 from supvisors.files.reading import UnreadableFileError
-from supvisors.plugin.log_reading import ProgramLog
+from supvisors.plugin.logs.log_reading import ProgramLog
 from tests.support.intruder import NOBODY
 from tests.support.live.harness import descriptors
 

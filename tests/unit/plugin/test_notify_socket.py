@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from supvisors import plugin
+from supvisors.plugin.control.notify_socket import Notifications, NotifySocket
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.notify_socket import Notifications, NotifySocket
 
 
 def test_reads_at_most_16_datagrams_per_loop_iteration(

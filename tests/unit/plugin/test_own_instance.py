@@ -7,8 +7,8 @@ from typing import Any
 
 from supervisor.options import ServerOptions
 
-from supvisors.plugin.config_hook import ExpandedOptions
-from supvisors.plugin.own_instance import own_instance
+from supvisors.plugin.config.config_hook import ExpandedOptions
+from supvisors.plugin.config.own_instance import own_instance
 
 
 def load(conf: Path) -> Any:

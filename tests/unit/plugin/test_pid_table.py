@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.pid_table import PidTable
+from supvisors.plugin.recovery.pid_table import PidTable
 from supvisors.supervision import pid_table_files
 from supvisors.supervision.instance import Instance, pid_namespace
 from supvisors.supervision.pid_table import PidEntry, boot_id, start_time, survivors

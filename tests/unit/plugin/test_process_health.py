@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from supervisor.states import ProcessStates
 
-from supvisors.plugin.process_health import ProcessHealth
+from supvisors.plugin.control.process_health import ProcessHealth
 
 
 def crashed(run_s: int) -> ProcessHealth:

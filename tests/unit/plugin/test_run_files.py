@@ -13,7 +13,7 @@ from supervisor.options import ServerOptions
 from supvisors.daemon.log import Log
 from supvisors.domain.runs import Instruction, Instructions
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.run_files import RunFiles
+from supvisors.plugin.recovery.run_files import RunFiles
 from supvisors.storage.saved_records import SavedRecords
 from tests.support.intruder import NOBODY
 from tests.support.live.harness import wait_for

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from supervisor.poller import Poller
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.wake import SignalPipe, Wakeups
+from supvisors.plugin.main_loop.wake import SignalPipe, Wakeups
 
 #: Far above what a wake-up takes, since the machine is shared.
 LONG_S = 20.0

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
 from supvisors.domain.runs import ProgramKind
-from supvisors.plugin.failover_rules import read_group_rules
+from supvisors.plugin.config.failover_rules import read_group_rules
 from supvisors.rules import lint_rules
 from supvisors.rules.changes import changes
 from supvisors.rules.summary import describe_moves

@@ -11,7 +11,7 @@ import pytest
 import zmq
 
 from supvisors.agent.startup import StartupError, keys_in, open_log, prepare_state_dir
-from supvisors.agent.tap_frames import HelloFrame
+from supvisors.agent.supervisord.tap_frames import HelloFrame
 from supvisors.cli.setup.owner import Owner, acting_as
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.daemon.log import Log

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from supervisor.options import UnhosedConfigParser
 
-from supvisors.plugin.config_hook import collect
+from supvisors.plugin.config.config_hook import collect
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
 from supvisors.supervision.instance import Instance, configured, owner_of, pid_namespace
 from supvisors.supervision.pid_table import boot_id, start_time

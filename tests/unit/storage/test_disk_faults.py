@@ -16,7 +16,7 @@ import pytest
 import zmq
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.agent.rules_source import RulesSource
+from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq import engine as engine_module

@@ -37,9 +37,9 @@ from supvisors.agent.checks.schedule import (
     aligned_delay_s,
     first_delay_s,
 )
-from supvisors.agent.local_actions import Supervisord
-from supvisors.agent.tap_frames import DoneFrame
-from supvisors.agent.tap_link import TapError
+from supvisors.agent.supervisord.local_actions import Supervisord
+from supvisors.agent.supervisord.tap_frames import DoneFrame
+from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.daemon.file_limit import has_spare_files
 from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import in_thread, start_task

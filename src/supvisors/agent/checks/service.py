@@ -10,7 +10,7 @@ from typing import Final
 
 from supvisors.agent.checks.monitor import Host, Monitor
 from supvisors.agent.checks.schedule import OBSERVE_PERIOD_S
-from supvisors.agent.local_actions import Supervisord
+from supvisors.agent.supervisord.local_actions import Supervisord
 from supvisors.core import Core
 from supvisors.core.protocol.inputs import (
     GroupRemoved,

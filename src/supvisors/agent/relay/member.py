@@ -15,11 +15,11 @@ from typing import Any, Final
 
 import msgspec
 
-from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers.health import with_member_warnings
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
 from supvisors.agent.relay.service import UNKNOWN_OUTCOME
+from supvisors.agent.serving.command_runner import Invocation
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.results import ClusterBody
 from supvisors.api.table import ROUTED, CommandSpec, Routing

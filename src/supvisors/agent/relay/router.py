@@ -10,18 +10,18 @@ import os
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from supvisors.agent.alarms import Alarms
-from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import ControlSocket
-from supvisors.agent.event_outbox import EventOutbox
 from supvisors.agent.handlers.lookup import is_application
-from supvisors.agent.peers import PeerBus
+from supvisors.agent.network.event_outbox import EventOutbox
+from supvisors.agent.network.peers import PeerBus
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.last_known import completed
 from supvisors.agent.relay.member import MemberCommands
 from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.agent.relay.service import RelayService
-from supvisors.agent.router import Router
+from supvisors.agent.serving.alarms import Alarms
+from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.serving.control_socket import ControlSocket
+from supvisors.agent.serving.router import Router
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.api.results import ClusterBody
 from supvisors.bus import ResponseCallback

@@ -17,8 +17,6 @@ from typing import Final
 
 import msgspec
 
-from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import SUMMARY_SHARE, command_log_fields
 from supvisors.agent.relay.feed import KEEP_ALIVE_S, ClusterFeed
 from supvisors.agent.relay.messages import (
     AwaitCommand,
@@ -31,7 +29,9 @@ from supvisors.agent.relay.messages import (
     RunCommand,
     decode,
 )
-from supvisors.agent.throttle import Throttle
+from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.serving.control_socket import SUMMARY_SHARE, command_log_fields
+from supvisors.agent.serving.throttle import Throttle
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED, Routing

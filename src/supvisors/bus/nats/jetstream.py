@@ -159,7 +159,7 @@ async def get_message(
 class DurableStream:
     """Stores and reads the process events of all hosts in a JetStream stream.
 
-    Its methods raise `StoreError` on failure. `agent/event_outbox.py` is the writer.
+    Its methods raise `StoreError` on failure. `agent/network/event_outbox.py` is the writer.
     """
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:

@@ -48,7 +48,7 @@ from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.daemon.atomic_file import make_directory
 from supvisors.daemon.host_facts import host_facts
-from supvisors.plugin.config_hook import FACTORY
+from supvisors.plugin.config.config_hook import FACTORY
 from supvisors.rules import find_files, parse_files
 from supvisors.storage import table_file
 from supvisors.storage.record_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile

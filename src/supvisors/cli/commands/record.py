@@ -17,6 +17,7 @@ from typing import Annotated, Final, TextIO
 import typer
 
 from supvisors.cli.errors import print_notice
+from supvisors.cli.recording.format import Recorder, RecordingEntry
 from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.event_port import (
@@ -33,7 +34,6 @@ from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Current, Stale, Status, connect
 from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
-from supvisors.recording.format import Recorder, RecordingEntry
 
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 

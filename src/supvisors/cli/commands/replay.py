@@ -10,12 +10,12 @@ from typing import Annotated, Final
 import typer
 
 from supvisors.cli.errors import print_notice
+from supvisors.cli.recording.format import InvalidRecordingError, read
+from supvisors.cli.recording.player import FaultRates, play
 from supvisors.cli.setup.event_port import default_port
 from supvisors.cli.show.streaming import streaming
 from supvisors.client.errors import CommandError
 from supvisors.publisher import EventPortInUseError
-from supvisors.recording.format import InvalidRecordingError, read
-from supvisors.recording.player import FaultRates, play
 
 #: How long to keep serving after the last event, so that a heartbeat can show clients that they
 #: missed the final events.

@@ -23,7 +23,7 @@ from supervisor.xmlrpc import SupervisorTransport
 
 from supvisors.cli.demo import reaper
 from supvisors.cli.demo.servers import NatsServers, ServerEndpoint
-from supvisors.plugin.config_hook import TEMPORARY_DIRECTORY_BYTES_MAX, temporary_directory
+from supvisors.plugin.config.config_hook import TEMPORARY_DIRECTORY_BYTES_MAX, temporary_directory
 from supvisors.supervision import pid_table_files
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")

@@ -24,8 +24,8 @@ from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
 from supvisors.domain.model import Topology
-from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
-from supvisors.plugin.program_kind import kind_of
+from supvisors.plugin.config.config_hook import FACTORY, PROGRAM_SECTION, SECTION
+from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.rpc import access
 from supvisors.rules import ClusterRules
 from supvisors.rules.self_fence import auto_s

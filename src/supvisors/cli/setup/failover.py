@@ -22,7 +22,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     is_label,
 )
-from supvisors.plugin.config_hook import SECTION
+from supvisors.plugin.config.config_hook import SECTION
 from supvisors.rules import ClusterRules
 from supvisors.rules.cluster_rules import ManagedApplication
 from supvisors.rules.diagnostics import Diagnostics

@@ -10,7 +10,7 @@ from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem
 from supvisors.domain.runs import ProgramKind
 from supvisors.domain.sections import ADDRESS_PROCESS, GroupSections
-from supvisors.plugin.program_kind import kind_of
+from supvisors.plugin.config.program_kind import kind_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.table import BYTES_MAX
 from supvisors.storage.record_file import RULES, StateFile

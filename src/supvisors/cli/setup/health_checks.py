@@ -13,7 +13,7 @@ from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.domain.model import Check, CheckKind, namespec
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
-from supvisors.plugin.config_hook import CHECK_PREFIX, allows_root, check_command
+from supvisors.plugin.config.config_hook import CHECK_PREFIX, allows_root, check_command
 from supvisors.rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, join
 

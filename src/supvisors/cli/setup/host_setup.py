@@ -48,7 +48,7 @@ from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.daemon.host_facts import host_facts
 from supvisors.files.exposure import exposed
 from supvisors.keys import KeyStore
-from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
+from supvisors.plugin.config.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.storage import directory_check
 from supvisors.supervision.state_dir import SYSTEM_DIRECTORY, other_owner
 from supvisors.text.expansion import expand

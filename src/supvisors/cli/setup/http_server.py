@@ -15,7 +15,7 @@ from supvisors.cli.setup.ports import port_in_use_warnings
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings
 from supvisors.config.table import HTTP_PREFIX
-from supvisors.plugin.config_hook import HOOK_PREFIX, SECTION
+from supvisors.plugin.config.config_hook import HOOK_PREFIX, SECTION
 from supvisors.web import startup
 
 

@@ -28,7 +28,7 @@ from supvisors.cli.setup.interpreter_search import (
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.files.installation import classic_conflict, source_arguments
-from supvisors.plugin.config_hook import TAP_VARIABLE
+from supvisors.plugin.config.config_hook import TAP_VARIABLE
 from supvisors.supervision import pid_table_files
 
 TIMEOUT_S = 30
@@ -74,7 +74,8 @@ try:
     ):
         found["classic"] = list(supvisors.__path__)[0]
     found["supvisors"] = supvisors.__version__
-    from supvisors.plugin import config_hook, make_supvisors_rpcinterface
+    from supvisors.plugin.config import config_hook
+    from supvisors.plugin import make_supvisors_rpcinterface
     found["agent_python"] = "\\0".join(config_hook.PYTHON_COMMAND)
 except Exception as error:
     found["error"] = "%s: %s" % (type(error).__name__, error)

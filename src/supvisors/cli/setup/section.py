@@ -22,7 +22,7 @@ from supvisors.daemon.file_limit import hard_limit, too_many_addresses
 from supvisors.daemon.host_facts import host_facts
 from supvisors.domain.sections import NO_SECTIONS, GroupSections
 from supvisors.files.releases import stable_path
-from supvisors.plugin.config_hook import SECTION, user_problem
+from supvisors.plugin.config.config_hook import SECTION, user_problem
 from supvisors.rules import (
     NO_XML,
     ClusterRules,

@@ -21,7 +21,7 @@ from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.ports import is_held_by_another
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
-from supvisors.plugin.config_hook import INTERPRETER_VARIABLES
+from supvisors.plugin.config.config_hook import INTERPRETER_VARIABLES
 
 
 def start_faults(reading: ParsedConf, interpreter: Interpreter | None) -> Iterator[ConfigProblem]:

@@ -32,7 +32,7 @@ from supvisors.config.classic import ClassicContext
 from supvisors.domain.model import namespec, process_index
 from supvisors.domain.sections import GroupSections
 from supvisors.files.reading import can_be_read_back
-from supvisors.plugin.config_hook import (
+from supvisors.plugin.config.config_hook import (
     HTTP_SECTION,
     PROGRAM_SECTION,
     ConfigFactory,

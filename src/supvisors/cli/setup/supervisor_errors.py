@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 
 from supvisors.cli.setup.supervisor_conf import ParsedConf, SupervisorError
 from supvisors.config import ConfigProblem, locate_in_files
-from supvisors.plugin.config_hook import FACTORY
+from supvisors.plugin.config.config_hook import FACTORY
 from supvisors.text.expansion import ExpansionError, expand, without_environment
 
 FACTORY_OPTION: Final = "supervisor.rpcinterface_factory"

@@ -14,13 +14,9 @@ from supervisor import events
 from supervisor.states import ProcessStates
 
 from supvisors.files.reading import can_be_read_back
-from supvisors.plugin.agent_program import is_agent
-from supvisors.plugin.config_hook import index_of, section_of
-from supvisors.plugin.group_change import GroupChangedEvent
-from supvisors.plugin.guard import Guard
-from supvisors.plugin.program_kind import kind_of
-from supvisors.plugin.stop_order import order_shutdown
-from supvisors.plugin.tap.process_hooks import (
+from supvisors.plugin.config.config_hook import index_of, section_of
+from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.control.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
     ReportedState,
@@ -28,9 +24,13 @@ from supvisors.plugin.tap.process_hooks import (
     hooks_of,
     monotonic_ns,
 )
+from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.control.stop_order import order_shutdown
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.main_loop.wake import Wakeups
+from supvisors.plugin.own_programs.agent_program import is_agent
 from supvisors.plugin.tap.ring import RecordRing
-from supvisors.plugin.tap.run_control import RunControl
-from supvisors.plugin.wake import Wakeups
+from supvisors.plugin.update.group_change import GroupChangedEvent
 from supvisors.supervision.run_json import report_to_json
 
 Listener = Callable[[Any], None]

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay import member
 from supvisors.agent.relay.member import MemberCommands
 from supvisors.agent.relay.service import CACHED_RESPONSES_MAX, CommandCache
+from supvisors.agent.serving.command_runner import Invocation
 from supvisors.api.results import ClusterBody
 from supvisors.api.roles import Role
 from supvisors.bus import ResponseCallback

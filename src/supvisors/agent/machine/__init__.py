@@ -1,0 +1,1 @@
+"""Examines the machine that the agent runs on: its identity, its limits and its resource usage."""

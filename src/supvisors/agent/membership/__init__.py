@@ -1,0 +1,1 @@
+"""Adds hosts to the cluster, and checks that a host can become a director."""

@@ -1,0 +1,224 @@
+"""Adds hosts to the cluster: validates entries for the host list (roster), and creates invitations.
+
+An entry that is accepted here also passes `bus/validation.py`, and can be written in an
+`address_list`.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from supvisors.agent.handlers import CommandRejectedError, Deferred
+from supvisors.agent.membership.invitations import InvitationService
+from supvisors.agent.serving.command_runner import Invocation
+from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
+from supvisors.config import AddressEntry, Settings
+from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
+from supvisors.core.cluster.host_names import why_invalid
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.daemon.log import Log
+from supvisors.domain.notice import Notice
+from supvisors.keys import Keys, read_key
+
+MINUTES_MAX: Final = 7 * 24 * 60
+KEYS_HINT = (
+    "run 'supvisors keys init' on every host, exchange the public keys, and restart the agents"
+)
+
+
+class JoinService:
+    """Implements the commands `add_address` and `invite` on one host.
+
+    See `InvitationService` for the arguments.
+    """
+
+    def __init__(
+        self,
+        settings: Callable[[], Settings],
+        roster: Callable[[], Sequence[RosterEntry]],
+        submit: Callable[[Invocation, Deferred[bool]], None],
+        keys: Callable[[], Keys | None],
+        log: Log,
+        clock_s: Callable[[], float] = time.time,
+        *,
+        stored_rules: Callable[[], bytes | None] = lambda: None,
+    ) -> None:
+        self._settings = settings
+        self._roster = roster
+        self._keys = keys
+        self._invitations = InvitationService(
+            settings=settings,
+            roster=roster,
+            submit=submit,
+            make_entry=self.entry,
+            keys=self._keys,
+            clock_s=clock_s,
+            stored_rules=stored_rules,
+            log=log,
+        )
+
+    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
+        """Validate a new host's name, address and key, and return its entry for the host list.
+
+        `host` may be empty for a host that was removed, which then keeps its previous address.
+        """
+        before = next((entry for entry in self._roster() if entry.name == name), None)
+        if not host and before is not None and before.removed:
+            host = before.host
+            port = port or before.port
+        request = RosterEntry(name, 0, host, port, key)
+        return checked_entry(self._settings(), self._keys(), request)
+
+    def invite(self, minutes: int, name: str = "") -> str:
+        """Create an invitation and return its text. If `name` is given, only that host can use it.
+
+        Raises:
+            CommandRejectedError: an argument is invalid, or this host cannot create invitations.
+        """
+        if not 0 < minutes <= MINUTES_MAX:
+            raise _bad_arguments(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
+        if why_not := self._why_not_invite(self._settings()):
+            raise CommandRejectedError("FAILED", why_not)
+        if name and (why_not := why_invalid(name)):
+            raise _bad_arguments(why_not)
+        if any(entry.name == name and not entry.removed for entry in self._roster()):
+            raise _bad_arguments(
+                f"the name {name} is already in use. Hint: choose another name, or run "
+                f"'supvisors cluster remove {name}' first"
+            )
+        return self._invitations.invite(minutes, name)
+
+    def poll(self) -> None:
+        """Complete or expire open invitations. Call it every tick and when the hosts change."""
+        self._invitations.poll()
+
+    def warnings(self) -> list[Notice]:
+        """Return the reasons why recent join requests were rejected."""
+        return self._invitations.warnings()
+
+    def close(self) -> None:
+        """Close the invitation port."""
+        self._invitations.close()
+
+    def _why_not_invite(self, settings: Settings) -> str:
+        local = settings.local
+        if settings.servers:
+            return (
+                "invitations are not used in NATS mode, where every host with a NATS credential "
+                "can join. Hint: see 'supvisors keys nats'"
+            )
+        if settings.directors and local.name not in settings.directors:
+            return (
+                f"{local.name} is not a director (a host that can become master). Hint: create the "
+                f"invitation on one of {', '.join(settings.directors)}"
+            )
+        if local.name in settings.removed:
+            return (
+                f"{local.name} was removed from the cluster. "
+                "Hint: create the invitation on another host"
+            )
+        if self._keys() is None and leaves_loopback(local):
+            return (
+                f"agents need keys to communicate over the network, and {local.host} is not a "
+                f"loopback address: {KEYS_HINT}"
+            )
+        return ""
+
+
+def checked_entry(settings: Settings, keys: Keys | None, request: RosterEntry) -> RosterEntry:
+    """Validate a new entry for the cluster's host list, and return it with its defaults filled in.
+
+    Args:
+        keys: the current keys of this host, or None if the cluster uses no keys.
+        request: port 0 means this host's `internal_port`, and an empty key means the key that is
+            already known for that name.
+
+    Raises:
+        CommandRejectedError: the entry is invalid.
+    """
+    name = request.name
+    port = request.port or settings.internal_port
+    if why_not := why_invalid(name):
+        raise _bad_arguments(why_not)
+    if not is_name(name):
+        raise _bad_arguments(f"{name} is not a valid name for a host. Hint: use a name without ':'")
+    if not 0 < port <= PORT_MAX:
+        raise _bad_arguments(
+            f"{port} is not a valid internal_port. Hint: use a number from 1 to {PORT_MAX}"
+        )
+    host = _checked_host(request.host)
+    if keys is not None and not settings.servers:
+        return RosterEntry(
+            name, 0, host, port, _checked_key(name, request.key, settings.local.name, keys)
+        )
+    if request.key:
+        why = (
+            ("in NATS mode, hosts authenticate with NATS credentials")
+            if settings.servers
+            else "the agents of this cluster do not use keys"
+        )
+        raise _bad_arguments(f"{why}. Hint: add {name} without a key")
+    non_loopback = [
+        e.host for e in (AddressEntry(name, host), settings.local) if leaves_loopback(e)
+    ]
+    if non_loopback and not settings.servers:
+        raise _bad_arguments(
+            f"agents need keys to communicate over the network, and {non_loopback[0]} is not a "
+            f"loopback address: {KEYS_HINT}"
+        )
+    return RosterEntry(name, 0, host, port)
+
+
+def _checked_host(text: str) -> str:
+    written = f"[{text}]" if ":" in text and not text.startswith("[") else text
+    entries, problems = parse_address_list(f"<new>{written}", int)
+    if problems or len(entries) > 1 or entries[0].port is not None:
+        entries = ()
+    if not entries or not ADDRESS_NAME.fullmatch(entries[0].host):
+        problem = f"{text[:60]!r} is not a valid host name or IP address"
+        raise _bad_arguments(
+            f"{problem}. Hint: give the network address of the host after its name"
+        )
+    return entries[0].host
+
+
+def _checked_key(name: str, text: str, local: str, keys: Keys) -> str:
+    known_keys = {**keys.peers, local: keys.public}
+    hint = (
+        f"on {name}, create a key with 'supvisors keys init' and print it with 'supvisors keys "
+        "show'"
+    )
+    if not text and name not in known_keys:
+        raise _bad_arguments(
+            f"this cluster authenticates hosts by key, and no key was given for {name}. "
+            f"Hint: {hint}"
+        )
+    try:
+        key = read_key(text or known_keys[name])
+    except ValueError as error:
+        raise _bad_arguments(f"{error}. Hint: {hint}") from None
+    owners = [
+        other
+        for other, other_key in (*known_keys.items(), *keys.pending.items())
+        if other_key == key
+    ]
+    others = [other for other in owners if other != name]
+    others += [
+        f"the client {client}" for client, other_key in keys.clients.items() if other_key == key
+    ]
+    if others or key == keys.secret:
+        raise _bad_arguments(
+            f"this key already belongs to {others[0] if others else local}. Hint: {hint}"
+        )
+    if name == local and key != keys.public:
+        raise _bad_arguments(
+            f"{name} is this host, and its key differs from the given one. Hint: to change the "
+            "key, see 'supvisors keys rotate'"
+        )
+    return key
+
+
+def _bad_arguments(text: str) -> CommandRejectedError:
+    return CommandRejectedError("BAD_ARGUMENTS", text)

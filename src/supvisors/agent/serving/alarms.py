@@ -1,0 +1,63 @@
+"""Publishes the `alarm` message when an application fails or recovers."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Final
+
+from supvisors.agent.serving.control_socket import SUMMARY_SHARE
+from supvisors.core import ClusterView
+from supvisors.core.explain.health import AlarmWatch
+from supvisors.core.protocol.outputs import Publish
+from supvisors.domain.model import AlarmStatus
+from supvisors.publisher.service import EventService
+from supvisors.storage.background_save import BackgroundSaver
+
+#: The minimum interval between two assessments.
+PERIOD_S: Final = 1.0
+
+
+class Alarms:
+    """Publishes and saves the alarms, so that the next agent neither repeats nor forgets one.
+
+    Attributes:
+        raised: the published statuses of the applications that have failed.
+        is_current: this agent has updated `raised` since it was loaded.
+    """
+
+    def __init__(self, events: EventService, saver: BackgroundSaver[AlarmStatus]) -> None:
+        self._events = events
+        self._saver = saver
+        self._watch = AlarmWatch()
+        self.raised = saver.load()
+        self.is_current = False
+        for status in self.raised:
+            events.restore(status)
+
+    def watch(self, view: Callable[[], ClusterView | None]) -> None:
+        """Assess the applications now and periodically. It requires a running event loop.
+
+        Args:
+            view: returns None while this agent cannot or need not assess them.
+        """
+        began_s = time.thread_time()
+        if (current := view()) is not None:
+            self.update(self._watch.assess(time.monotonic(), current, self.raised))
+        pause_s = max(PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)
+        asyncio.get_running_loop().call_later(pause_s, self.watch, view)
+
+    def update(self, raised: tuple[AlarmStatus, ...] | None) -> None:
+        """Publish how the alarms differ from the previous ones. None leaves them unchanged."""
+        self.is_current |= raised is not None
+        if raised is None or raised == self.raised:
+            return
+        latest = {each.application_name: each.cleared() for each in self.raised}
+        latest |= {each.application_name: each for each in raised}
+        published = set(self.raised)
+        self.raised = raised
+        self._saver.save(raised, waits=False)
+        for status in latest.values():
+            if status not in published:
+                self._events.publish_only(Publish(status))

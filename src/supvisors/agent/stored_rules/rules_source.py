@@ -1,0 +1,347 @@
+"""Converts between rules files and the cluster's stored rules; warns of an unused local file."""
+
+from __future__ import annotations
+
+import base64
+import os
+import time
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+import msgspec
+
+from supvisors.agent.handlers import CommandRejectedError
+from supvisors.agent.handlers.context import CheckedRules, ProcessNames
+from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
+from supvisors.agent.stored_rules.section_rules import StoredSections
+from supvisors.config import ConfigError, Settings
+from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
+from supvisors.core.rulebook import RuleBook
+from supvisors.daemon.disk_worker import DiskWorker
+from supvisors.daemon.tasks import read_in_thread
+from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
+from supvisors.domain.notice import Notice
+from supvisors.domain.runs import GroupRule
+from supvisors.domain.sections import GroupSections
+from supvisors.rules import (
+    NO_XML,
+    ClusterRules,
+    find_files,
+    parse_files,
+    read_configured_files,
+    read_file,
+)
+from supvisors.rules.changes import changes
+from supvisors.rules.diagnostics import file_of
+from supvisors.rules.lint import unmatched_programs
+from supvisors.rules.self_fence import auto_s
+from supvisors.rules.table import BYTES_MAX
+from supvisors.rules.validation import validate_rules
+
+
+def text_of(record: RulesRecord) -> bytes:
+    """Return the content of the file from which stored rules were made, or b'' if it is damaged."""
+    try:
+        return zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
+    except (zlib.error, ValueError):
+        return b""
+
+
+def _sections_of(record: RulesRecord) -> StoredSections:
+    with suppress(ValueError):
+        return StoredSections.decode(record.sections)
+    return StoredSections()
+
+
+@dataclass(frozen=True)
+class _LimitedRules:
+    """Wraps the cluster's stored rules, and restricts `extra_args` by the local rules file.
+
+    Other hosts may add arguments to a program only if both sets of rules allow it.
+    """
+
+    stored: ClusterRules
+    local: ClusterRules
+
+    @property
+    def applications(self) -> Iterable[str]:
+        return self.stored.applications
+
+    @property
+    def patterns(self) -> Iterable[str]:
+        return self.stored.patterns
+
+    @property
+    def labels(self) -> Iterable[str]:
+        return self.stored.labels
+
+    @property
+    def group_rules(self) -> Iterable[GroupRule]:
+        return self.stored.group_rules
+
+    def is_managed(self, application: str) -> bool:
+        return self.stored.is_managed(application)
+
+    def application(self, name: str) -> ApplicationRule:
+        return self.stored.application(name)
+
+    def process(self, application: str, name: str) -> ProcessRule:
+        rule = self.stored.process(application, name)
+        if rule.extra_args is not ExtraArgs.ALL:
+            return rule
+        is_allowed = self.local.process(application, name).extra_args is ExtraArgs.ALL
+        return rule if is_allowed else replace(rule, extra_args=ExtraArgs.LOCAL)
+
+
+class RulesSource:
+    """Parses and validates rules, and tracks the stored rules and the local rules file.
+
+    Args:
+        settings: returns the current settings, whose hosts follow the roster.
+        file_rules: the rules that the agent has read from its file at start-up.
+        stored: the stored rules that the previous agent has saved. `set_stored` replaces them.
+    """
+
+    def __init__(
+        self, settings: Callable[[], Settings], file_rules: ClusterRules, stored: RulesRecord
+    ) -> None:
+        self._settings = settings
+        self._file_rules = file_rules
+        self.stored = stored
+        self.sections = _sections_of(stored)
+        self._edited_after_ns = stored.applied_ns
+        self._parsed: tuple[RulesRecord, ClusterRules | None] = (NO_STORED_RULES, None)
+        #: The inodes and change times of the local files, and their digest or None if invalid.
+        self._file_digest: tuple[list[tuple[int, int]], str | None] = ([], None)
+        self._edited_paths: Sequence[str] = ()
+        self._worker = DiskWorker("rules") if settings().has_rules_files else None
+
+    def set_stored(self, stored: RulesRecord) -> None:
+        """Record the cluster-wide rules that are now active on this host."""
+        self.stored = stored
+        self.sections = _sections_of(stored)
+        self._file_digest = [], self._file_digest[1]  # it depends on the sections
+        # The local clock may be behind that of the host on which the rules were applied.
+        self._edited_after_ns = min(stored.applied_ns, time.time_ns())
+
+    def parse(self, record: RulesRecord) -> ClusterRules | None:
+        """Parse the rules file that is stored in `record`; return None if it is invalid."""
+        if (record.data, record.sections) != (self._parsed[0].data, self._parsed[0].sections):
+            files = {record.file: text_of(record)}
+            rules = _parse_or_none(files, None, None, _sections_of(record).effective)
+            self._parsed = record, rules and replace(rules, auto_fence_s=auto_s(self._settings()))
+        return self._parsed[1]
+
+    def rules_for_core(self, record: RulesRecord) -> RuleBook | None:
+        """Return the cluster's rules with this host's limits on `extra_args`, or None if invalid.
+
+        Without the option `directors`, any host can store rules. It must not be able to allow
+        itself to add arguments here, because arguments can often run arbitrary code.
+        """
+        rules = self.parse(record)
+        if rules is None or not self._settings().is_open:
+            return rules
+        return _LimitedRules(rules, self._file_rules)
+
+    def stored_text(self) -> bytes | None:
+        """Return the text of the stored rules, or None if there are none."""
+        return text_of(self.stored) if self.stored.timestamp else None
+
+    def _active(self) -> ClusterRules:
+        return (self.parse(self.stored) if self.stored.timestamp else None) or self._file_rules
+
+    def _host_names(self) -> list[str]:
+        settings = self._settings()
+        return [*(entry.name for entry in settings.addresses), *settings.removed]
+
+    # --- for commands ----------------------------------------------------------------------
+
+    def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
+        """Validate a rules file for this cluster, and compare it with the active rules."""
+        return self._check({file: text}, self.sections, processes)
+
+    def check_sections(
+        self, step: str, hosts: Mapping[str, str], processes: ProcessNames
+    ) -> CheckedRules | None:
+        """Validate the rules after a step of `update_rules`; return None if nothing changes."""
+        written = {
+            host: msgspec.json.decode(text, type=GroupSections)
+            for host, text in hosts.items()
+            if self.is_director(host)
+        }
+        directors = filter(self.is_director, (each.name for each in self._settings().addresses))
+        sections = self.sections.after(step, written, has_all_directors={*directors} <= {*written})
+        if sections == self.sections:
+            return None
+        changed = {n: s[0].kinds for n, s in self.sections.differing(sections.groups).items() if s}
+        active = self._active()
+        files = {active.file: active.text} if active.text else NO_XML
+        checked = self._check(files, sections, {**processes, **{n: [*changed[n]] for n in changed}})
+        return replace(
+            checked,
+            record=replace(checked.record, applied_ns=self.stored.applied_ns),
+            kinds={f"{g}:{name}": kind for g in changed for name, kind in changed[g].items()},
+            deleted=frozenset(sections.groups).difference(*written.values()),
+        )
+
+    def source_of(self, application: str) -> str:
+        """Return the file and line of an application's rules, or '' if it has none."""
+        rules = self._active()
+        managed = rules.application_of(application)
+        return f"{file_of(managed.line, rules.file)}:{managed.line:d}" if managed else ""
+
+    def is_director(self, host: str) -> bool:
+        """Return whether a host's files may change the rules."""
+        directors = self._settings().directors
+        return not directors or host in directors
+
+    def _check(
+        self, files: Mapping[str, bytes], sections: StoredSections, processes: ProcessNames
+    ) -> CheckedRules:
+        try:
+            rules, warnings = parse_files(
+                files, self._host_names(), self._settings(), sections=sections.effective
+            )
+            found = validate_rules(rules, self._settings(), processes)
+            from_xml = {n: each for n, each in processes.items() if not sections.groups.get(n)}
+            warnings += (*found.warnings, *unmatched_programs(rules, from_xml))
+            if found.problems:
+                raise ConfigError(tuple(found.problems))
+        except ConfigError as error:
+            problem = f"the rules were not changed, because they are invalid: {error}"
+            raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
+        if sections.groups and len(rules.text) + len(msgspec.json.encode(sections)) > BYTES_MAX:
+            problem = f"the rules are larger than {BYTES_MAX} bytes. Hint: use patterns in XML"
+            raise CommandRejectedError("INCORRECT_PARAMETERS", problem)
+        data = base64.b64encode(zlib.compress(rules.text)).decode()
+        name = rules.file[-FILE_NAME_LENGTH_MAX:]
+        record = RulesRecord(0, data, rules.digest, name, time.time_ns(), sections.encode())
+        active = self._active()
+        return CheckedRules(
+            record,
+            rules,
+            active.digest,
+            list(changes(active, rules)),
+            list(map(str, warnings)),
+            self.stored.timestamp,
+        )
+
+    async def check_local_file(self, processes: ProcessNames) -> CheckedRules:
+        """Validate this host's rules files, which must not be older than the active rules."""
+        settings = self._settings()
+        host = settings.local.name
+        if not settings.has_rules_files:
+            problem = (
+                f"the rules were not changed, because rules_file is not set on {host}. "
+                "Hint: run 'supvisors rules apply FILE'"
+            )
+            raise CommandRejectedError("FAILED", problem)
+        try:
+            files, changed_ns = await read_in_thread(lambda: _read_local_files(settings))
+        except (ConfigError, OSError) as error:
+            problem = f"the rules were not changed, because {host} cannot read them: {error}"
+            raise CommandRejectedError("FAILED", problem) from error
+        checked = self._check(files, self.sections, processes)
+        if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
+            problem = (
+                f"the rules were not changed, because {' '.join(files)} on {host} is older than "
+                f"the active rules. It would undo later changes: {'; '.join(checked.changes)}. "
+                f"Hint: edit and apply {self.stored.file} on the host from which it was applied"
+            )
+            raise CommandRejectedError("FAILED", problem)
+        return checked
+
+    def why_not_hosts(self, count: int) -> str:
+        """Return the error that the active rules would newly have with `count` hosts, or ''."""
+        settings = self._settings()
+        if settings.quorum_follows and count > len(settings.addresses):
+            return ""  # one host can grow to three only through a pair, which `status` reports
+        now = validate_rules(self._active(), settings, None).problems
+        then = validate_rules(self._active(), settings, None, count).problems
+        if len(then) <= len(now):
+            return ""
+        return (
+            f"the rules would be invalid with {count} hosts: {then[-1]} Hint: change the quorum, "
+            "the rules or the other hosts first"
+        )
+
+    # --- warnings --------------------------------------------------------------------------
+
+    def file_warnings(self) -> Iterator[Notice]:
+        """Yield a warning if the local rules files differ from the stored rules, which are used.
+
+        Files that have not changed since `supvisors rules apply` cause no warning.
+        """
+        settings = self._settings()
+        stored = self.stored
+        if self._worker is None or not stored.timestamp:
+            return
+        self._worker.refresh(self._read_edited_files)
+        file = " ".join(self._edited_paths)
+        # The stored digest can be from a release with other defaults.
+        if file and self._file_digest[1] != (self.parse(stored) or stored).digest:
+            yield Notice(
+                "rules_file_not_applied",
+                f"the rules file {file} is not in use, and differs from the rules that the cluster "
+                "has stored",
+                f"run 'supvisors rules apply' on {settings.local.name} to see the differences and "
+                "apply your edits. If the file is merely outdated, delete it",
+            )
+
+    def _read_edited_files(self) -> None:
+        settings = self._settings()
+        paths = find_files(settings)
+        try:
+            version = [(status.st_ino, status.st_ctime_ns) for status in map(os.stat, paths)]
+            is_edited = any(ns >= self._edited_after_ns for _, ns in version)
+            if is_edited and version != self._file_digest[0]:
+                files = {path: read_file(path) for path in paths}
+                rules = _parse_or_none(
+                    files, settings.rule_names, settings, self.sections.effective
+                )
+                self._file_digest = version, rules.digest if rules is not None else None
+        except OSError:
+            is_edited = False  # deleting the file is a valid way to use only the stored rules
+        self._edited_paths = paths if is_edited else ()
+
+    def host_warnings(self) -> Iterator[Notice]:
+        """Yield warnings if the active rules do not fit the cluster's current options or hosts.
+
+        Only directors in NATS mode report unknown hosts, which are elsewhere a start-up error.
+        """
+        settings = self._settings()
+        for problem in validate_rules(self._active(), settings, None).problems[:1]:
+            yield problem.notice("rules_invalid", "the active rules are invalid in this cluster")
+        if settings.topology is not Topology.NATS or settings.is_member:
+            return
+        unknown = sorted(self._active().host_names.difference(self._host_names()))
+        if unknown:
+            more = f" and {len(unknown) - 10} more" if len(unknown) > 10 else ""
+            yield Notice(
+                "rules_host_unknown",
+                "the rules name hosts that have not joined the cluster: "
+                f"{', '.join(unknown[:10])}{more}",
+                "start these hosts, or correct the names and run 'supvisors rules apply FILE'",
+            )
+
+
+def _read_local_files(settings: Settings) -> tuple[dict[str, bytes], int]:
+    """Return the content of each rules file, and the time of the latest change in ns."""
+    files = read_configured_files(settings, lambda _option: (settings.local.name, None))
+    # The removal of a file that a glob matched changes only its directory.
+    directories = map(os.path.dirname, files) if settings.rules_files else ()
+    return files, max(os.stat(path).st_ctime_ns for path in (*files, *directories))
+
+
+def _parse_or_none(
+    files: Mapping[str, bytes],
+    addresses: Sequence[str] | None,
+    settings: Settings | None,
+    sections: GroupSections,
+) -> ClusterRules | None:
+    try:
+        return parse_files(files, addresses, settings, sections=sections)[0]
+    except ConfigError:
+        return None

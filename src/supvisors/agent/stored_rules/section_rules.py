@@ -1,0 +1,193 @@
+"""Keeps the cluster's stored rules in step with the rule options in Supervisor's files.
+
+`cluster update` changes them. Without that command, a director only adds the rules of a group that
+has never had any, so that an outdated file cannot undo a change.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import time
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+import msgspec
+
+from supvisors.agent.handlers import CommandRejectedError
+from supvisors.agent.serving.command_runner import Invocation
+from supvisors.api.roles import Role
+from supvisors.domain.notice import Notice
+from supvisors.domain.sections import GroupSections, Section, written_values
+from supvisors.rules.table import BYTES_MAX
+
+#: The pause before a failed adoption is repeated. A host that the rules name may join, for example.
+ADOPTION_RETRY_S: Final = 3.0
+WARNINGS_MAX: Final = 5
+
+
+class StoredSections(msgspec.Struct, frozen=True):
+    """The content of `RulesRecord.sections`.
+
+    Attributes:
+        groups: a group whose rules were removed remains here, without sections.
+        previous: for the groups that the last `cluster update` has changed, the earlier sections.
+        retired: the sections of removed programs that do not start with their application. A host
+            that still has such a program would otherwise run it as a service.
+    """
+
+    groups: GroupSections = {}
+    previous: GroupSections = {}
+    retired: GroupSections = {}
+
+    @property
+    def effective(self) -> GroupSections:
+        """The sections from which the rules are made."""
+        groups = self.groups.items()
+        return {name: (*each, *self.retired.get(name, ())) for name, each in groups if each}
+
+    @classmethod
+    def decode(cls, text: str) -> StoredSections:
+        """Return the content of a record, or raise `ValueError` if it is damaged or too large."""
+        try:
+            data = zlib.decompressobj().decompress(base64.b64decode(text), BYTES_MAX)
+            return msgspec.json.decode(data, type=cls) if text else cls()
+        except (zlib.error, msgspec.DecodeError) as error:
+            raise ValueError(str(error)) from error
+
+    def encode(self) -> str:
+        data = msgspec.json.encode(self)
+        return base64.b64encode(zlib.compress(data)).decode() if self.groups else ""
+
+    def differing(self, groups: GroupSections) -> GroupSections:
+        """Return those of the given groups whose options differ from the stored ones."""
+        return {
+            name: sections
+            for name, sections in groups.items()
+            if written_values(sections) != written_values(self.groups.get(name, ()))
+        }
+
+    def after(
+        self, step: str, hosts: Mapping[str, GroupSections], *, has_all_directors: bool
+    ) -> StoredSections:
+        """Return the content after a step of `update_rules`, given the files of some directors.
+
+        Raises:
+            CommandRejectedError: the directors disagree.
+        """
+        if step == "revert":
+            return StoredSections(
+                {**self.groups, **self.previous}, {}, self._retired(self.previous)
+            )
+        written = _agreed(hosts)
+        if step == "adopt":
+            return StoredSections({**written, **self.groups}, self.previous, self.retired)
+        undefined = dict.fromkeys(self.groups if has_all_directors else (), ())
+        changed = self.differing({**undefined, **written})
+        previous = {name: self.groups.get(name, ()) for name in changed}
+        previous.update(self.previous if step == "resume" else {})
+        return StoredSections({**self.groups, **changed}, previous, self._retired(written))
+
+    def _retired(self, groups: GroupSections) -> GroupSections:
+        """Return `retired` for the time when these groups have the given sections."""
+        retired = dict(self.retired)
+        before = self.effective
+        for name, sections in groups.items():
+            programs = before.get(name, ())[1:] if sections else ()
+            gone = (each for each in programs if not any(map(each.matches, sections[0].kinds)))
+            retired[name] = tuple(filter(None, map(_as_retired, gone)))
+        return {name: sections for name, sections in retired.items() if sections}
+
+
+def _as_retired(section: Section) -> Section | None:
+    """Return a section with only the options that prevent an automatic start, if it has any."""
+    kept = ("schedule", "timezone", "start_sequence")
+    options = {name: each for name, each in section.options.items() if name in kept}
+    is_automatic = "schedule" not in options and int(options.get("start_sequence", ("1",))[0]) > 0
+    return None if is_automatic else section._replace(options=options)
+
+
+def _agreed(hosts: Mapping[str, GroupSections]) -> GroupSections:
+    """Return the sections of each group, with a host in each file name."""
+    found: dict[str, tuple[str, tuple[Section, ...]]] = {}
+    for host, groups in hosts.items():
+        for name, sections in groups.items():
+            located = tuple(each._replace(file=f"{host}:{each.file}") for each in sections)
+            first_host, first = found.setdefault(name, (host, located))
+            if difference := written_values(first).items() ^ written_values(located).items():
+                (process, option), _ = min(difference)
+                one = _location(first, process, option) or f"{first_host}, where it is not in use,"
+                other = _location(located, process, option) or f"{host}, where it is not in use"
+                raise CommandRejectedError(
+                    "INCORRECT_PARAMETERS",
+                    f"the rules were not changed, because the option {option} of {name} differs "
+                    f"between {one} and {other}. Hint: copy the same file to both hosts",
+                )
+    return {name: sections for name, (_, sections) in found.items()}
+
+
+def _location(sections: tuple[Section, ...], process: str, option: str) -> str:
+    having = (each for each in sections if each.process == process and option in each.options)
+    return next((f"{each.file}:{each.options[option][1]}" for each in having), "")
+
+
+class SectionWatch:
+    """Compares this host's sections with the stored ones, and submits those of new groups.
+
+    Args:
+        run: runs a command on this agent.
+    """
+
+    def __init__(self, host: str, run: Callable[[Invocation], None]) -> None:
+        self._host = host
+        self._run = run
+        self._is_waiting = False
+        self._new: list[str] = []
+        #: By group, when its last adoption ended on `time.monotonic`, and its validation error.
+        self._attempts: dict[str, tuple[float, str]] = {}
+
+    def adopt(self, loaded: GroupSections, stored: StoredSections) -> None:
+        """Submit the new groups one by one, so that an error in one does not affect another."""
+        self._new = new = [name for name in loaded if name not in stored.groups]
+        self._attempts = {name: each for name, each in self._attempts.items() if name in new}
+        since_s = time.monotonic() - ADOPTION_RETRY_S
+        due = [name for name in new if self._attempts.get(name, (since_s,))[0] <= since_s]
+        if not self._is_waiting:
+            self._submit({name: loaded[name] for name in due})
+
+    def _submit(self, groups: dict[str, tuple[Section, ...]]) -> None:
+        self._is_waiting = bool(groups)
+        if not groups:
+            return
+        name, sections = groups.popitem()
+
+        def record(*, result: object = None, fault: str = "", text: str = "") -> None:
+            self._attempts[name] = time.monotonic(), text if fault == "INCORRECT_PARAMETERS" else ""
+            asyncio.get_running_loop().call_soon(self._submit, groups)
+
+        text = json.dumps({self._host: json.dumps({name: sections})})
+        self._run(Invocation("adoption", "update_rules", ("adopt", text), record, role=Role.ADMIN))
+
+    def warnings(
+        self, written: GroupSections, stored: StoredSections, *, is_director: bool
+    ) -> Iterator[Notice]:
+        """Yield warnings about the groups whose options in this host's files are not in use."""
+        for name, sections in list(stored.differing(written).items())[:WARNINGS_MAX]:
+            _, error = self._attempts.get(name, (0, ""))
+            if name in self._new and not error:
+                continue  # it is being adopted
+            file = sections[0].file if sections else "this host's configuration"
+            if error:
+                title = f"{name} is not started: {error}"
+                hint = "correct the file, and run 'supvisors cluster update'"
+                yield Notice("rule_options_invalid", title, hint, name)
+                continue
+            hint = "run 'supvisors cluster update', or replace the file if it is outdated"
+            if not is_director:
+                hint = (
+                    f"rules come from the directors, so give one of them the same file and {hint}"
+                )
+            title = f"the rules for {name} in {file} differ from those in use"
+            yield Notice("rule_options_not_applied", title, hint, name)

@@ -1,0 +1,177 @@
+"""The maintenance actions on this host: check and update its configuration, report versions.
+
+A configuration check runs in a subprocess, one at a time, and is killed if the agent exits. The
+values of the options in `[supvisors]` are never sent to other hosts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import importlib.util
+import json
+import os
+import re
+import sys
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from supvisors import __version__
+from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
+from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
+from supvisors.config import ConfigProblem
+from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
+from supvisors.domain.sections import RULE_OPTIONS
+from supvisors.text.unknown_names import intended_name
+
+#: This must be shorter than the caller's timeout.
+_CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
+_VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
+_STDERR_LENGTH_MAX: Final = 300
+
+#: Sends an action and its keyword arguments to the plugin in supervisord.
+CallPlugin = Callable[..., Awaitable[DoneFrame]]
+
+
+class HostMaintenance:
+    """Checks, rereads and updates this host's configuration, and reports its software versions.
+
+    The actions are `reread`, `update`, `progress`, `versions` and `check`.
+
+    Args:
+        hello: the first frame from supervisord, with the options that this agent uses.
+    """
+
+    def __init__(self, hello: HelloFrame, *, is_member: bool = False) -> None:
+        self._is_member = is_member
+        self._hello = hello
+        self._check: asyncio.Task[DoneFrame] | None = None
+
+    async def perform(self, action: str, argument: str, do: CallPlugin) -> DoneFrame:
+        """Perform a maintenance action, such as `reread`, and return its JSON result or fault."""
+        if action == "versions":
+            return _result(versions(self._hello, *_installed()))
+        if action == "check":
+            if self._check is None or self._check.done():
+                self._check = asyncio.create_task(
+                    _check(self._hello.conf, self._hello.classic.directory)
+                )
+            return await self._check
+        if self._hello.plugin.startswith("2."):
+            return _failed(
+                f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}. Hint: "
+                "restart that supervisord, or run 'supervisorctl update' on that host"
+            )
+        digest, _, step = argument.partition(" ")
+        done = await (do(action, digest=digest, step=step) if action == "update" else do(action))
+        if done.fault or action != "reread":
+            return done
+        return _result(self._reread_result(json.loads(done.result)))
+
+    def _reread_result(self, read: dict[str, Any]) -> RereadBody:
+        """Return the changes that supervisord has found, with notes about manual steps."""
+        old = self._hello.options
+        new = read["options"]
+        options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
+        notes = [
+            f"the group {name} is skipped because it contains the Supvisors agent. Hint: run "
+            f"'supervisorctl update {name}' on that host"
+            for name in read["spared"]
+        ]
+        if not notes and (ours := [name for name in options if not name.startswith("http_")]):
+            hint = "run 'supervisorctl restart supvisors' on that host"
+            notes.append(
+                f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
+            )
+        for option, header in read.get("option_names", {}).items():
+            if intended := intended_name(option, RULE_OPTIONS):
+                hint = f"if you meant {intended}, correct the spelling"
+                notes.append(f"warning: [{header}] {option} is unknown and ignored. Hint: {hint}")
+        rules = "" if self._is_member else read["rules"]  # they would be ignored
+        return msgspec.convert({**read, "notes": notes, "rules": rules}, RereadBody)
+
+
+def versions(hello: HelloFrame, package: str, supervisor_package: str) -> VersionsBody:
+    """Return the running and installed versions, and which process must restart to match them.
+
+    `package` and `supervisor_package` are the installed versions of Supvisors and Supervisor, or ''
+    if they are unknown.
+    """
+    restart = ""
+    if package not in ("", __version__):
+        restart = "agent"
+    if (package or __version__) != hello.plugin or supervisor_package not in ("", hello.supervisor):
+        restart = "supervisord"
+    return VersionsBody(
+        package=package,
+        agent=__version__,
+        plugin=hello.plugin,
+        supervisor_package=supervisor_package,
+        supervisord=hello.supervisor,
+        python=hello.python,
+        restart=restart,
+    )
+
+
+def _installed() -> tuple[str, str]:
+    """Return the versions of Supvisors and Supervisor that are now installed on disk."""
+    ours = _VERSION.search(_file_of("supvisors", "__init__.py"))
+    return ours[1] if ours else "", _file_of("supervisor", "version.txt").strip()
+
+
+def _file_of(package: str, name: str) -> str:
+    spec = importlib.util.find_spec(package)
+    try:
+        return Path(spec.origin).with_name(name).read_text() if spec and spec.origin else ""
+    except (OSError, ValueError):  # it is being replaced, or was removed
+        return ""
+
+
+async def _check(conf: str, directory: str) -> DoneFrame:
+    """Run `supvisors check` in `directory`, from which relative paths in the options start."""
+    hint = f"run 'supvisors check {conf}' on that host"
+    try:
+        command = (sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
+        out, errors = await _run(*command, cwd=directory if os.path.isdir(directory) else None)
+    except TimeoutError:
+        return _failed(
+            f"the configuration check timed out after {_CHECK_TIMEOUT_S} s. Hint: {hint}"
+        )
+    except (OSError, RuntimeError) as error:  # asyncio may need a thread for the child
+        return _failed(f"the configuration check could not be started ({error}). Hint: {hint}")
+    try:
+        report = json.loads(out)
+        findings = [_finding(each) for each in report["findings"]]
+        return _result(CheckBody(file=conf, ok=report["ok"], findings=findings))
+    except (ValueError, LookupError, TypeError, msgspec.ValidationError):
+        stderr_tail = " ".join(errors.decode(errors="replace").split())[-_STDERR_LENGTH_MAX:]
+        return _failed(f"the configuration check failed ({stderr_tail}). Hint: {hint}")
+
+
+def _finding(reported: dict[str, Any]) -> FindingBody:
+    """Convert a problem from `supvisors check --json` to a severity and a message with its hint."""
+    problem = msgspec.convert(reported, ConfigProblem)
+    return FindingBody(severity=reported["severity"], text=str(problem))
+
+
+async def _run(*command: str, cwd: str | None = None) -> tuple[bytes, bytes]:
+    pipe = asyncio.subprocess.PIPE
+    process = await asyncio.create_subprocess_exec(
+        *command, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe, cwd=cwd
+    )
+    try:
+        return await asyncio.wait_for(process.communicate(), _CHECK_TIMEOUT_S)
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+
+
+def _result(body: object) -> DoneFrame:
+    return DoneFrame(0, result=json.dumps(body))
+
+
+def _failed(text: str) -> DoneFrame:
+    return DoneFrame(0, "FAILED", text)

@@ -1,0 +1,230 @@
+"""Ends the failed services of a supervisord that is alive but does not respond (a *stall*).
+
+supervisord can resume at any moment, so the agent cannot continue its records as `OrphanKeeper`
+does. To end a run, the agent first leaves a stop command in supervisord's socket, which prevents
+any further spawn for that run. It then stops the processes, and reports the end once none is left.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from collections import deque
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
+from supvisors.agent.supervisord.tap_link import TapLink
+from supvisors.core import Core
+from supvisors.core.protocol.inputs import ProcessChanged
+from supvisors.daemon.log import Log
+from supvisors.domain.model import ProcessInfo
+from supvisors.domain.runs import (
+    ACTIVE_PHASES,
+    BY_NOTHING,
+    ENDED_RUNS_MAX,
+    HOST_FAILURES_MAX,
+    CauseCode,
+    CheckOutcome,
+    HealthState,
+    Instruction,
+    Origin,
+    Phase,
+    ProcessCause,
+    ProgramReport,
+    Run,
+    RunCommand,
+)
+from supvisors.supervision import fence_guard
+from supvisors.supervision.pid_table import (
+    PidEntry,
+    PidTableReplacedError,
+    boot_ns,
+    start_time,
+    survivors,
+)
+from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.process_tree import ProcessTree, is_file_helper, read_stat
+
+#: By the state of supervisord's process in proc(5).
+_CAUSES: Final = {
+    "D": "it is blocked in the kernel, probably on a disk that hangs",
+    "T": "it was suspended by a signal",
+    "t": "it was suspended by a debugger",
+}
+
+
+@dataclass
+class _Ending:
+    """A run in its final phase, its processes, and when they get SIGKILL (`time.monotonic`)."""
+
+    run: Run
+    group: ProcessGroup | None = None
+    kill_s: float = 0.0
+    has_leader: bool = True
+
+
+class SupervisordWatch:
+    """Passes actions to supervisord, and performs the stops itself during a stall."""
+
+    def __init__(
+        self, address: str, hello: HelloFrame, link: TapLink, core: Core, log: Log
+    ) -> None:
+        self._address = address
+        self._hello = hello
+        self._link = link
+        self._core = core
+        self._log = log
+        self._endings: dict[str, _Ending] = {}
+        self._ended: deque[ProgramReport] = deque()
+        #: The last process group of each live run. It can outlive the PID in the process's state.
+        self._groups: dict[str, int] = {}
+        self._renewed_s = 0.0
+        #: The highest age of the self-fencing permit during the current stall.
+        self._permit_age_s = 0.0
+
+    def observe(self, change: ProcessChanged) -> None:
+        """Follow a state change that the core has just handled."""
+        name = f"{change.group}:{change.name}"
+        if (run := self._core.local_run(name)) and run.is_alive:
+            self._groups[name] = change.pid
+        else:
+            self._groups.pop(name, None)
+
+    def poll(self) -> tuple[str, tuple[ProgramReport, ...]]:
+        """Check the processes, and return the `stall` and `ended` of a `LocalTick`."""
+        if not self._link.is_stalled:
+            self._endings.clear()  # supervisord completes the stops
+            self._ended.clear()
+            self._permit_age_s = 0.0
+            return "", ()
+        self._permit_age_s = max(self._permit_age_s, fence_guard.now_s() - self._renewed_s)
+        stat = None
+        with suppress(OSError, ValueError, PidTableReplacedError):  # then no end is certain
+            if stat := read_stat(self._hello.supervisord_pid):  # `hidepid` can hide live processes
+                self._check_processes()
+        self._ended.rotate(ENDED_RUNS_MAX)  # a longer list takes several heartbeats
+        cause = _CAUSES.get(stat.state if stat else "", "the cause is unknown")
+        return cause, tuple(islice(self._ended, ENDED_RUNS_MAX))
+
+    async def do(self, action: str, **arguments: Any) -> DoneFrame:
+        """Perform an action; see `TapLink.do`."""
+        name = arguments.get("namespec", "")
+        self._renewed_s = max(self._renewed_s, arguments.get("since_s", 0.0))
+        if not self._link.is_stalled:
+            return await self._link.do(action, **arguments)
+        if action == "execution":
+            return DoneFrame(0, "FAILED")  # the checks continue with the facts that they have
+        run = self._core.local_run(name)
+        command = arguments.get("run")
+        is_alive = run is not None and run.is_alive
+        if action == "restart_unhealthy" or arguments.get("outcome") is CheckOutcome.FAILED:
+            is_current = run and is_alive and run.execution_id == arguments["execution"]
+            # After that many failures the check may be wrong, so the process is left running.
+            if run and is_current and run.failures < HOST_FAILURES_MAX and name in self._services():
+                why = arguments.get("reason", run.health_reason)
+                run = replace(run, phase=Phase.CRASHED, error=why)
+                self._end(name, run, ProcessCause(CauseCode.UNHEALTHY, why))
+        elif action == "stop" and command and run and is_alive and run.is_same(command):
+            self._end(name, replace(run, phase=Phase.STOPPED_BY_COMMAND), arguments["cause"])
+        elif command and not is_alive:  # withdraw the start, so that another host can be chosen
+            run = Run(command.incarnation, command.run_id, Origin.MASTER, command.generation)
+            self._end(name, replace(run, round=command.round, phase=Phase.STOPPED_BY_COMMAND))
+        elif arguments.get("outcome") is not CheckOutcome.RECOVERED:
+            return await self._link.do(action, **arguments)
+        return DoneFrame(0)
+
+    def _services(self) -> dict[str, Instruction]:
+        """Return the programs that a master would replace. Others must keep their `autorestart`."""
+        instructions = self._link.instructions
+        if instructions is None or instructions.silent_ms:
+            return {}
+        enabled = (each for each in instructions.programs if not each.is_disabled)
+        return {each.namespec: each for each in enabled if each.is_service or each.self_fence_s}
+
+    def _end(self, name: str, run: Run, cause: ProcessCause = BY_NOTHING) -> None:
+        last = self._core.local_run(name)
+        if name not in self._endings and not (last and last.is_same(run) and not last.is_alive):
+            facts = [("process", name), ("why", cause.text)]
+            self._log.write("warn", "stopping a process because supervisord hangs", facts)
+            self._link.leave_stop(name, RunCommand(run.incarnation, run.run_id), cause)
+            self._endings[name] = _Ending(run)
+
+    def _check_processes(self) -> None:
+        # A stop must have been delivered before the processes are listed.
+        delivered = set(self._endings) if self._link.is_flushed else set()
+        supervisord_pid = self._hello.supervisord_pid
+        entries = {e.namespec: e for e in survivors(self._hello.pid_table_path, supervisord_pid)}
+        tree = ProcessTree()
+        listed = {entry.pid for entry in entries.values()}
+        # supervisord may have stalled between a fork and the update of its PID table.
+        has_new_child = any(
+            each.pid not in listed
+            and boot_ns(each.started + 1) >= self._link.responded_ns
+            and not (_is_guard(each.pid) or is_file_helper(each.pid))
+            for each in tree.family(supervisord_pid)
+            if each.parent == supervisord_pid and each.state != "Z"
+        )
+        # An older plugin does not check for stops before a fork, which may be its next step.
+        may_spawn = has_new_child or not self._hello.has_fence_guard
+        services = self._services()
+        snapshot = self._core.peer_list(self._address)
+        for info in snapshot.processes if snapshot is not None else ():
+            name = info.namespec
+            run = self._core.local_run(name)
+            stat = read_stat(info.pid)
+            if name not in entries and (stat.state != "Z" if stat else may_spawn):
+                continue  # it may have a process that the PID table lacks
+            if name in delivered:
+                self._stop_processes(info, entries.get(name), tree)
+            elif not (run and run.is_alive):
+                continue
+            elif run.phase not in ACTIVE_PHASES and self._core.rules.is_managed(info.group):
+                self._end(name, run, info.why)
+            elif name in services and name not in entries:
+                self._handle_exit(info, run, services[name])
+
+    def _handle_exit(self, info: ProcessInfo, run: Run, instruction: Instruction) -> None:
+        zombie = read_stat(info.pid)
+        status = zombie.wait_status if zombie else 0
+        is_fenced = 0 < run.self_fence_s <= self._permit_age_s
+        may_have_completed = info.pid and not status and not instruction.keeps_running
+        if is_fenced or (instruction.is_service and not may_have_completed):
+            why = "it exited while its supervisord did not respond"
+            run = replace(run, phase=Phase.FENCED if is_fenced else Phase.CRASHED, error=why)
+            code = CauseCode.SELF_FENCE if is_fenced else CauseCode.CRASH
+            self._end(info.namespec, run, ProcessCause(code, why))
+
+    def _stop_processes(self, info: ProcessInfo, entry: PidEntry | None, tree: ProcessTree) -> None:
+        """Advance the stop of a run, and report its end if no process is left."""
+        ending = self._endings[info.namespec]
+        if entry and not (entry.run and ending.run.is_same(entry.run)):
+            return
+        last = self._core.local_run(info.namespec)
+        old_pid = self._groups.get(info.namespec) if last and last.is_alive else None
+        pid = entry.pid if entry else info.pid or old_pid
+        if ending.group is None and pid and (entry or not start_time(pid)):
+            ending.group = ProcessGroup(pid)
+            ending.group.add_descendants(tree)
+            ending.kill_s = time.monotonic() + info.timing.stopwaitsecs
+            if entry and not entry.stopping:
+                entry.stop()
+        if ending.group and ending.has_leader and not entry:
+            ending.has_leader = False
+            ending.group.send(signal.SIGTERM)
+        if ending.group and time.monotonic() >= ending.kill_s:
+            ending.group.send(signal.SIGKILL)
+        # `has_members` does not count the processes that this user may not signal.
+        is_left = ending.group and pid and any(each.state != "Z" for each in tree.family(pid))
+        if not (entry or is_left or (ending.group and ending.group.has_members())):
+            run = replace(ending.run, is_alive=False, health=HealthState.NONE, health_reason="")
+            self._ended.append(ProgramReport(info.namespec, run.run_id, run))
+            del self._endings[info.namespec]
+
+
+def _is_guard(pid: int) -> bool:
+    return os.fsencode(fence_guard.__file__) in Path(f"/proc/{pid}/cmdline").read_bytes()

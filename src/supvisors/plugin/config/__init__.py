@@ -1,0 +1,1 @@
+"""Reads `[supvisors]` and the rule options while Supervisor parses its configuration."""

@@ -1,0 +1,568 @@
+"""Hooks into Supervisor's configuration parser to read `[supvisors]` and add our programs.
+
+An error in `[supvisors]` never makes the parser fail. The generated program sections stay the same
+each time a running supervisord rereads an unchanged file, so `supervisorctl update` does not
+restart our programs.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import glob
+import json
+import os
+import platform
+import re
+import secrets
+import shlex
+import sys
+import tempfile
+import zlib
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
+from supervisor.options import ProcessConfig, ServerOptions
+
+import supvisors
+from supvisors.plugin.config.rule_sections import ADDRESS_SECTION, attach_sections, sections_of
+from supvisors.plugin.guard import Guard
+from supvisors.supervision.run_directory import (
+    CONTROL_SOCKET_NAME,
+    CONTROL_SOCKET_VARIABLE,
+    HTTP_VARIABLE,
+    SOCKET_NAME,
+)
+from supvisors.supervision.state_dir import default_state_dir
+from supvisors.text.expansion import ExpansionError, expand
+
+SECTION = "supvisors"
+PLUGIN_SECTION = "rpcinterface:supvisors"
+#: The options that belong to that section. Its other options are read as part of `[supvisors]`.
+PLUGIN_OPTIONS = ("supervisor.rpcinterface_factory", "xmlrpc_commands")
+#: The options for which classic Supvisors accepts a relative path.
+CLASSIC_PATHS = ("rules_file", "rules_files", "logfile", "disabilities_file")
+#: The values of `logfile` that are not paths in Supervisor.
+LOGFILE_KEYWORDS = ("auto", "none", "off", "syslog")
+PROGRAM_SECTION = "program:supvisors"
+HTTP_SECTION = "program:supvisors_http"
+#: Prefixes of the options that the HTTP server receives. It needs the agent's ports only to avoid
+#: them.
+HTTP_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_list")
+HOOK_PREFIX = "supvisors_hook:"
+CHECK_PREFIX = "supvisors_check:"
+FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
+TAP_VARIABLE = "SUPVISORS_TAP"
+#: Prefixes of the variables that change which code an interpreter loads, and how it runs.
+INTERPRETER_VARIABLES = ("PYTHON", "__PYVENV_LAUNCHER__", "LD_")
+
+#: The longest parent directory that keeps the socket path within the kernel's 107 bytes.
+TEMPORARY_DIRECTORY_BYTES_MAX = 64
+SYSTEM_RUNTIME_DIRECTORY = "/run"
+
+
+def temporary_directory() -> str:
+    """Return the directory for temporary files, or /tmp if its path is too long for a socket."""
+    try:
+        directory = tempfile.gettempdir()
+    except FileNotFoundError:  # it tests each candidate by writing, and all disks are full
+        return "/tmp"
+    return directory if len(os.fsencode(directory)) <= TEMPORARY_DIRECTORY_BYTES_MAX else "/tmp"
+
+
+def _python_command() -> tuple[str, str]:
+    """Return the interpreter for the agent and the HTTP server, and its option.
+
+    This is normally supervisord's interpreter. But supervisord may import this package through a
+    symbolic link into another virtual environment, as it does with the Debian package. Only that
+    environment has our dependencies, so its interpreter is used. `-I` then ignores the PYTHONPATH
+    that was meant for supervisord. Both `-I` and `-P` keep the working directory off `sys.path`.
+    """
+    package = os.path.dirname(os.path.abspath(supvisors.__file__))
+    if os.path.islink(package):
+        # The link leads to PREFIX/lib/python3.X/site-packages/supvisors.
+        prefix = os.path.normpath(os.path.join(os.path.realpath(package), *[os.pardir] * 4))
+        is_virtual = os.path.isfile(os.path.join(prefix, "pyvenv.cfg"))
+        if is_virtual and prefix != os.path.realpath(sys.prefix):
+            return os.path.join(prefix, "bin", "python"), "-I"
+    return sys.executable, "-P"
+
+
+#: Determined once, because the files may be replaced or removed while supervisord runs.
+PYTHON_COMMAND = _python_command()
+
+
+def working_directory() -> str:
+    """Return the current directory, or '' if it has been deleted."""
+    try:
+        return os.getcwd()
+    except OSError:
+        return ""
+
+
+#: Where supervisord was started. It imports this module before it changes its directory.
+START_DIRECTORY = working_directory()
+
+#: The random ID of this incarnation of supervisord. A reload does not change it.
+BOOT = secrets.token_hex(8)
+
+
+class RuntimePaths:
+    """The random, unguessable paths of this supervisord's sockets."""
+
+    def __init__(self) -> None:
+        self._name = "supvisors-" + secrets.token_hex(8)
+        self._is_chosen = False
+        self.directory = os.path.join(temporary_directory(), self._name)
+
+    def choose(self, uid: int) -> None:
+        """Use /run if supervisord's final user `uid` can write there and `TMPDIR` is not set.
+
+        Only the first call has an effect, because the paths are part of our programs' sections.
+        XDG_RUNTIME_DIR is never used: it disappears at logout, and only root could recreate it.
+        """
+        can_use_run = uid == 0 and os.access(SYSTEM_RUNTIME_DIRECTORY, os.W_OK)
+        if can_use_run and not self._is_chosen and not os.environ.get("TMPDIR"):
+            self.directory = os.path.join(SYSTEM_RUNTIME_DIRECTORY, self._name)
+        self._is_chosen = True
+
+    @property
+    def tap(self) -> str:
+        return os.path.join(self.directory, SOCKET_NAME)
+
+    @property
+    def control_socket(self) -> str:
+        return os.path.join(self.directory, CONTROL_SOCKET_NAME)
+
+
+PATHS = RuntimePaths()
+
+
+@dataclass(frozen=True)
+class ExpandedOptions:
+    """The options of one section of supervisord's configuration, with `%(name)s` expanded.
+
+    Attributes:
+        file: the configuration file in which the section begins.
+        options: option -> expanded value.
+        problems: option -> why its expansion failed. Such an option keeps its original value.
+        state_dir: the default state directory, or None if `state_dir` is set or has no default.
+        state_dir_option: the `state_dir` option before expansion, or '' if it is not set.
+        has_fixed_addresses: the addresses of supervisord's HTTP servers depend only on the file.
+        classic: the fields of `ClassicContext` in `config/classic.py`.
+    """
+
+    file: str = ""
+    options: dict[str, str] = field(default_factory=dict)
+    problems: dict[str, str] = field(default_factory=dict)
+    state_dir: str | None = field(default=None, compare=False)
+    state_dir_option: str = field(default="", compare=False)
+    has_fixed_addresses: bool = field(default=False, compare=False)
+    classic: dict[str, Any] = field(default_factory=dict, compare=False)
+
+    @property
+    def effective(self) -> dict[str, str]:
+        """The options including the default `state_dir`, which the agent cannot work out itself."""
+        return {**self.options, "state_dir": self.state_dir} if self.state_dir else self.options
+
+
+def collect(
+    parser: Any,
+    configfile: str | None,
+    here: str | None,
+    environ_expansions: Mapping[str, str],
+    section: str = SECTION,
+    *,
+    directory: str = START_DIRECTORY,
+) -> ExpandedOptions:
+    """Read and expand the options of a section. A missing section has no options.
+
+    `[supvisors]` includes the options in `[rpcinterface:supvisors]`, where classic Supvisors has
+    them.
+
+    Args:
+        parser: Supervisor's `UnhosedConfigParser`, after it has read all files.
+        configfile: the main configuration file.
+        here: its directory, for `%(here)s`.
+        environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
+        directory: the directory from which the relative paths in `CLASSIC_PATHS` start.
+    """
+    file = parser.section_to_file.get(section, configfile) or ""
+    expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
+    options: dict[str, str] = {}
+    problems: dict[str, str] = {}
+    own = _written(parser, section)
+    in_plugin = _written(parser, PLUGIN_SECTION) if section == SECTION else {}
+    in_plugin = {name: text for name, text in in_plugin.items() if name not in PLUGIN_OPTIONS}
+    for option, written in (in_plugin | own).items():
+        try:
+            options[option] = expand(written, expansions, option)
+        except ExpansionError as error:
+            options[option] = written
+            problems[option] = f"{error.problem}. {error.fix}"
+    found = ExpandedOptions(file, options, problems)
+    if section != SECTION:
+        return found
+    for option in (name for name in CLASSIC_PATHS if name in options and name not in problems):
+        options[option] = _absolute(option, options[option].strip(), directory)
+    repeated = tuple(name for name in own if name in in_plugin)
+    for option in (name for name in repeated if name.startswith("http_")):
+        problems[option] = f"this option is set in both [{SECTION}] and [{PLUGIN_SECTION}]"
+    plugin_file = parser.section_to_file.get(PLUGIN_SECTION, configfile) or ""
+    classic = {
+        "plugin_file": plugin_file,
+        "plugin_options": tuple(name for name in in_plugin if name not in own),
+        "repeated": repeated,
+        **_inet_address(parser, expansions),
+        "directory": directory,
+    }
+    found = replace(found, has_fixed_addresses=_has_fixed_addresses(parser), classic=classic)
+    if in_plugin and not own:
+        found = replace(found, file=plugin_file)
+    if "state_dir" in options:
+        return replace(found, state_dir_option=(in_plugin | own)["state_dir"])
+    if not isinstance(configfile, str):
+        return found
+    state_dir = _default_state_dir(parser, configfile, options.get("user", "").strip(), expansions)
+    return replace(found, state_dir=state_dir)
+
+
+def _written(parser: Any, section: str) -> dict[str, str]:
+    """Return the options of a section before expansion."""
+    names = parser.options(section) if parser.has_section(section) else ()
+    return {name: parser.get(section, name) for name in names}
+
+
+def _absolute(option: str, value: str, directory: str) -> str:
+    """Return the value of an option in `CLASSIC_PATHS`, with its paths made absolute."""
+    if not value or (option == "logfile" and value.lower() in LOGFILE_KEYWORDS):
+        return value
+    paths = [value]
+    if option == "rules_files":
+        paths = value.split()
+        # White space separates the globs, so a wildcard stands for it in the directory's name.
+        directory = re.sub(r"\s", "?", glob.escape(directory))
+    paths = [os.path.expanduser(path).removeprefix("./") for path in paths]
+    return " ".join(os.path.join(directory, path) for path in paths)
+
+
+def _inet_address(parser: Any, expansions: Mapping[str, object]) -> dict[str, Any]:
+    """Return `http_host` and `http_port` of the first `[inet_http_server]`, if it is valid."""
+    section = next((name for name in parser.sections() if name.startswith("inet_http_server")), "")
+    try:
+        address = expand(_written(parser, section).get("port", ""), expansions, "port")
+        host, _, port = address.strip().rpartition(":")
+        return {"http_host": host.lower(), "http_port": int(port)}
+    except ValueError:
+        return {}
+
+
+def _has_fixed_addresses(parser: Any) -> bool:
+    """Return whether the addresses of supervisord's HTTP servers depend only on the file.
+
+    They do not if they use a variable or a relative socket path.
+    """
+
+    def written(prefix: str, option: str) -> list[str]:
+        sections = (name for name in parser.sections() if name.startswith(prefix))
+        return [parser.get(name, option, fallback="").replace("%(here)s", "/") for name in sections]
+
+    sockets = written("unix_http_server", "file")
+    values = (*sockets, *written("inet_http_server", "port"), *written("include", "files"))
+    return all(map(os.path.isabs, sockets)) and not any("%(" in value for value in values)
+
+
+def _default_state_dir(
+    parser: Any, configfile: str, user: str, expansions: Mapping[str, object]
+) -> str | None:
+    """Return the default `state_dir`, or None if there is none or the configuration is invalid."""
+    if not parser.has_section("supervisord"):
+        return None
+    try:
+        identifier, own = (
+            expand(parser.get("supervisord", option, fallback=default), expansions, option)
+            for option, default in (("identifier", "supervisor"), ("user", ""))
+        )
+        uid = name_to_uid(user or own) if user or own else os.geteuid()
+    except ValueError:
+        return None
+    return default_state_dir(configfile, identifier, uid)
+
+
+def collect_http_options(
+    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+) -> dict[str, dict[str, Any]]:
+    """Return the HTTP server's options by section, as JSON with `file`, `options`, `problems`."""
+    names = [SECTION, *(name for name in parser.sections() if name.startswith(HOOK_PREFIX))]
+    read = {name: collect(parser, configfile, here, environ_expansions, name) for name in names}
+    found: dict[str, dict[str, Any]] = {
+        name: {"file": each.file, "options": each.options, "problems": each.problems}
+        for name, each in read.items()
+    }
+    ours = read[SECTION].effective
+    found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(HTTP_OPTIONS)}
+    return found
+
+
+def collect_checks(
+    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+) -> dict[str, ExpandedOptions]:
+    """Return the options of each `[supvisors_check:NAME]` section, by NAME."""
+    source = (parser, configfile, here, environ_expansions)
+    sections = (name for name in parser.sections() if name.startswith(CHECK_PREFIX))
+    return {name.removeprefix(CHECK_PREFIX): collect(*source, name) for name in sections}
+
+
+def check_command(sections: Mapping[str, ExpandedOptions], name: str) -> tuple[list[str], str]:
+    """Return the arguments of a check's command and '', or no arguments and the problem."""
+    section = sections.get(name)
+    if section is None:
+        return [], f"the section [{CHECK_PREFIX}{name}] is missing"
+    if "command" in section.problems:
+        return [], section.problems["command"]
+    try:
+        argv = shlex.split(section.options.get("command", ""))
+    except ValueError:
+        return [], "the command has invalid quoting"
+    return argv, "" if argv else "the option command is missing or empty"
+
+
+def allows_root(section: ExpandedOptions) -> bool:
+    """Return whether the section of a check allows its command to run as root."""
+    return section.options.get("allow_root", "").strip().lower() in TRUTHY_STRINGS
+
+
+def loads_plugin(parser: Any) -> bool:
+    """Return whether the configuration loads this plugin."""
+    return any(
+        section.startswith("rpcinterface:")
+        and parser.saneget(section, "supervisor.rpcinterface_factory", "") == FACTORY
+        for section in parser.sections()
+    )
+
+
+def has_http_server(parser: Any) -> bool:
+    """Return whether supervisord has an HTTP server. Without one it never calls our factory."""
+    return any(
+        section.startswith(("unix_http_server", "inet_http_server"))
+        for section in parser.sections()
+    )
+
+
+def add_agent_program(parser: Any, user: str = "", *, has_http_program: bool = False) -> None:
+    """Add `[program:supvisors]`, or add our variables to it if the user has defined it."""
+    variables = {TAP_VARIABLE: PATHS.tap} | (
+        {CONTROL_SOCKET_VARIABLE: PATHS.control_socket} if has_http_program else {}
+    )
+    # The agent starts first and stops last, so that it sees every other program stop.
+    _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
+
+
+def add_http_program(parser: Any, sections: Mapping[str, object]) -> None:
+    """Add `[program:supvisors_http]`, or add our variables to it if the user has defined it.
+
+    The options are passed in the program's environment, so `supervisorctl update` applies a change.
+    """
+    # An environment variable is limited to 128 KB, and Supervisor cannot quote every character.
+    packed = zlib.compress(json.dumps(sections).encode()).hex()
+    variables = {CONTROL_SOCKET_VARIABLE: PATHS.control_socket, HTTP_VARIABLE: packed}
+    _add_program(parser, HTTP_SECTION, "web", variables, priority="0", stopwaitsecs="3")
+    user = parser.saneget(PROGRAM_SECTION, "user", "", do_expand=False)
+    if user and not parser.has_option(HTTP_SECTION, "user"):
+        parser.set(HTTP_SECTION, "user", user)
+
+
+def _add_program(
+    parser: Any, section: str, module: str, variables: Mapping[str, str], **options: str
+) -> None:
+    ours = ",".join(f'{name}="{_escape(value)}"' for name, value in variables.items())
+    if parser.has_section(section):
+        written = parser.saneget(section, "environment", "", do_expand=False).strip()
+        parser.set(section, "environment", f"{written.rstrip(',')},{ours}" if written else ours)
+        if not parser.has_option(section, "autorestart"):
+            # With Supervisor's default, the program would stay down after an outside SIGTERM.
+            parser.set(section, "autorestart", "true")
+        return
+    parser.add_section(section)
+    lines = {
+        "command": _escape(shlex.join([*PYTHON_COMMAND, "-m", f"supvisors.{module}"])),
+        "environment": ours,
+        "autorestart": "true",
+        "redirect_stderr": "true",
+        **{option: _escape(value) for option, value in options.items() if value},
+    }
+    for option, value in lines.items():
+        parser.set(section, option, value)
+
+
+def user_problem(user: str, supervisord_user: str | None) -> str:
+    """Return why the agent cannot run as `user`, or '' if it can.
+
+    This is checked in advance, because supervisord exits if a program names an unknown user, and
+    the program fails if supervisord may not switch to that user.
+    """
+    if not user:
+        return ""
+    try:
+        uid = name_to_uid(user)
+        own_uid = name_to_uid(supervisord_user) if supervisord_user else os.getuid()
+    except ValueError as error:
+        return str(error)
+    if own_uid not in (0, uid):
+        return f"supervisord does not run as root, so it cannot start the agent as {user}"
+    return ""
+
+
+def _shield_interpreter(options: Any, groups: list[Any]) -> None:
+    """Keep the applications' PYTHONPATH, PYTHONHOME and the like away from our programs.
+
+    Supervisor adds `[supervisord] environment` to every program. Ours run on supervisord's
+    interpreter, so they get supervisord's own values. Supervisor cannot unset a variable, but
+    Python and the dynamic linker ignore an empty one. A value in the program's section wins.
+    """
+    shared = options.configroot.supervisord.environment
+    own = {n: os.environ.get(n, "") for n in shared if n.startswith(INTERPRETER_VARIABLES)}
+    for config in (config for group in groups for config in group.process_configs):
+        is_address = section_of(config) == ADDRESS_SECTION
+        if TAP_VARIABLE in config.environment or HTTP_VARIABLE in config.environment or is_address:
+            config.environment = own | config.environment
+
+
+def _read_rule_options(options: Any, parser: Any, groups: list[Any]) -> None:
+    options.supvisors_sections = {}
+    options.supvisors_option_names = {}
+    if loads_plugin(parser):
+        attach_sections(options, parser, groups, PYTHON_COMMAND)
+        options.supvisors_sections = {group.name: sections_of(group) for group in groups}
+        # One section for each name is enough for the agent to report a misspelling.
+        for header in parser.sections():
+            if header.startswith(("group:", "program:")):
+                options.supvisors_option_names |= dict.fromkeys(parser.options(header), header)
+
+
+def _final_uid(options: Any) -> int:
+    """Return the user that supervisord runs as once it has dropped its privileges."""
+    user = options.user or options.configroot.supervisord.user
+    try:
+        return int(name_to_uid(user)) if user else os.geteuid()
+    except ValueError:  # Supervisor rejects the configuration
+        return os.geteuid()
+
+
+def install(guard: Guard) -> None:
+    """Install the hook in Supervisor's configuration parser, once per process.
+
+    Supervisor reads `[rpcinterface:…]`, and so imports the plugin, before it creates its program
+    groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
+    `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, those of the
+    checks in `supvisors_checks`, and the `GroupSections` in `supvisors_sections`.
+    """
+    original: Callable[..., Any] = ServerOptions.process_groups_from_parser
+    if hasattr(original, "supvisors"):
+        return
+
+    def prepare(options: Any, parser: Any) -> None:
+        options.supvisors = ExpandedOptions()
+        options.supvisors_checks = {}
+        if not loads_plugin(parser):
+            return
+        if not has_http_server(parser):  # Supervisor creates RPC interfaces only for these
+            options.parse_warnings.append(
+                "supvisors: the plugin is not loaded because supervisord has no HTTP server. Hint: "
+                "add a [unix_http_server] section"
+            )
+            return
+        PATHS.choose(_final_uid(options))
+        source = (parser, options.configfile, options.here, options.environ_expansions)
+        collected = collect(*source)
+        options.supvisors = collected
+        options.supvisors_checks = collect_checks(*source)
+        user = collected.options.get("user", "").strip()
+        problem = user_problem(user, options.configroot.supervisord.user)
+        if problem:
+            collected.problems["user"] = problem
+        # With an invalid `user`, the HTTP server is left out so that it cannot run as root.
+        has_http_program = "http_port" in collected.options and not problem
+        add_agent_program(parser, "" if problem else user, has_http_program=has_http_program)
+        if has_http_program:
+            add_http_program(parser, collect_http_options(*source))
+
+    @functools.wraps(original)
+    def process_groups_from_parser(self: Any, parser: Any) -> Any:
+        guard.wrap(prepare, None)(self, parser)
+        groups = original(self, parser)
+        guard.wrap(_read_rule_options, None)(self, parser, groups)
+        guard.wrap(_shield_interpreter, None)(self, groups)
+        return groups
+
+    process_groups_from_parser.supvisors = True  # type: ignore[attr-defined]
+    ServerOptions.process_groups_from_parser = process_groups_from_parser
+    _install_numbering(guard)
+
+
+def _install_numbering(guard: Guard) -> None:
+    """Make Supervisor's parser record the index of each process, which it would otherwise drop."""
+    original: Callable[..., Any] = ServerOptions.processes_from_section
+
+    @functools.wraps(original)
+    def processes_from_section(
+        self: Any, parser: Any, section: str, group_name: str, klass: Any = None
+    ) -> Any:
+        factory = ConfigFactory(klass)
+        configs = original(self, parser, section, group_name, factory)
+        guard.wrap(factory.number, None)(parser, section)
+        return configs
+
+    ServerOptions.processes_from_section = processes_from_section
+
+
+class ConfigFactory:
+    """Creates the process configurations of one section, and remembers their order.
+
+    Supervisor creates them in the order of `process_num`, but returns them sorted by name.
+
+    Args:
+        klass: Supervisor's class for the configurations, or None for that of a plain program.
+    """
+
+    def __init__(self, klass: Any) -> None:
+        self._klass = klass or ProcessConfig
+        self._created: list[Any] = []
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        self._created.append(self._klass(*args, **kwargs))
+        return self._created[-1]
+
+    def number(self, parser: Any, section: str) -> None:
+        """Store the section and `process_num`, and the index if `process_name` uses the number."""
+        for config in self._created:
+            config.supvisors_section = section
+        with contextlib.suppress(ValueError):  # Supervisor reports an invalid value
+            first = int(parser.saneget(section, "numprocs_start", "0"))
+            for number, config in enumerate(self._created, first):
+                config.supvisors_process_num = number
+        if "%(process_num)" in parser.saneget(section, "process_name", "", do_expand=False):
+            for index, config in enumerate(self._created):
+                config.supvisors_index = index
+
+
+def index_of(config: Any) -> int | None:
+    """Return `process_num` minus `numprocs_start`, or None if the process name does not use it."""
+    return getattr(config, "supvisors_index", None)
+
+
+def process_num_of(config: Any) -> int:
+    """Return the value of `%(process_num)d` for a process."""
+    return getattr(config, "supvisors_process_num", 0)
+
+
+def section_of(config: Any) -> str:
+    """Return the name of the section that defines a process, such as `program:web`."""
+    return getattr(config, "supvisors_section", "")
+
+
+def _escape(value: str) -> str:
+    """Protect `%` from Supervisor's expansions."""
+    return value.replace("%", "%%")

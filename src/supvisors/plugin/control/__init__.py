@@ -1,0 +1,1 @@
+"""Controls the processes of this supervisord: their starts, stops, health and self-fencing."""

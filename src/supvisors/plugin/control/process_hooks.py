@@ -1,0 +1,417 @@
+"""The plugin's state for one process, and its hooks on Supervisor's `Subprocess` object.
+
+Supervisor's events lack the PID of a STARTING process, the exit code and signal, and the cause of a
+start or stop. These are known inside `spawn`, `finish`, `stop` and `transition`, so those methods
+are wrapped on the instance. `get_execv_args` is wrapped to add extra arguments. The wrappers pass
+on the results and exceptions of the original methods.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import shlex
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from supervisor.datatypes import RestartUnconditionally
+from supervisor.loggers import FileHandler
+from supervisor.options import ProcessException, split_namespec
+from supervisor.states import STOPPED_STATES, ProcessStates
+
+from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause
+from supvisors.plugin.control.causes import Causes
+from supvisors.plugin.control.command_line import without_command_line
+from supvisors.plugin.control.fence_guards import FenceGuard
+from supvisors.plugin.control.notify_socket import NotifySocket
+from supvisors.plugin.control.process_health import ProcessHealth
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.logs.log_reading import ProgramLog
+from supvisors.plugin.rpc.callers import is_local
+
+ATTRIBUTE = "supvisors"
+CHANNELS = ("stdout", "stderr")
+#: The wait status used for an adopted process, whose real status is unavailable. It is neither an
+#: exit code nor a signal.
+UNKNOWN_STATUS = 0x7F
+_SPAWNED_STATES = (ProcessStates.STARTING, ProcessStates.RUNNING, ProcessStates.STOPPING)
+
+
+@dataclass(slots=True)
+class ReportedState:
+    """The state of a process as last recorded for the agent.
+
+    Attributes:
+        again: the process has exited, and Supervisor's `autorestart` will start it again.
+    """
+
+    state: int
+    expected: bool = True
+    pid: int = 0
+    event_ns: int = 0
+    exit: dict[str, Any] | None = None
+    cause: ProcessCause = BY_NOTHING
+    restarts: int = 0
+    again: bool = False
+
+
+class ProcessHooks:
+    """Wraps one of Supervisor's processes to capture its PID, exit status and reasons for changes.
+
+    Args:
+        process: Supervisor's `Subprocess`.
+        admit_spawn: called before each spawn; returns False to prevent it.
+        flush: records the STARTING event that was deferred until the PID is known.
+        defers_exit: returns whether to hide an exit from Supervisor until the process group is
+            empty; see `RunControl.defers_exit`.
+        instruction_of: returns the instruction for the program with a namespec.
+        arm_fence_guard: returns the guard that the program with a namespec needs, or None.
+
+    Attributes:
+        spawns: how often Supervisor has tried to spawn the process.
+        logs: the log of each output channel that has a log file.
+        log_starts: by channel, the offset and file ID at which the current process's output begins.
+        notify: the socket of the current process, if it was spawned with a check that needs one.
+        is_adopted: the current process was spawned by an earlier supervisord.
+        spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
+        descendants: see `PidEntry`.
+        stopped_s: when the last stop began, on `time.monotonic`.
+    """
+
+    def __init__(
+        self,
+        process: Any,
+        guard: Guard,
+        admit_spawn: Callable[[Any], bool],
+        flush: Callable[[ProcessHooks], None],
+        defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
+        instruction_of: Callable[[str], Instruction],
+        arm_fence_guard: Callable[[str], FenceGuard | None],
+    ) -> None:
+        self.process = process
+        self.group = process.group.config.name if process.group else process.config.name
+        self.name = process.config.name
+        self.namespec = f"{self.group}:{self.name}"
+        self.reported = ReportedState(process.state, pid=process.pid)
+        self.causes = Causes(guard.wrap(is_local, True))
+        self.health = ProcessHealth()
+        self.spawns = 0
+        self.extra_args = ""
+        self.logs = {
+            channel: ProgramLog(path, process.config.uid)
+            for channel in CHANNELS
+            if isinstance(path := getattr(process.config, f"{channel}_logfile"), str)
+        }
+        self.log_starts: dict[str, tuple[int, int]] = {}
+        self.notify: NotifySocket | None = None
+        self.is_adopted = False
+        self.spawned_mono_ns = 0
+        self.descendants: tuple[tuple[int, int], ...] = ()
+        self.stopped_s = 0.0
+        self._is_exit_deferred = False
+        self._starting: tuple[int, int] | None = None  # wall and monotonic ns
+        self._starting_with_args = False
+        self._wait_status: int | None = None
+        self._fatal_reason = ""
+        self._guard = guard
+        self._admit_spawn = guard.wrap(admit_spawn, True)
+        self._flush = guard.wrap(flush, None)
+        self._defers_exit = guard.wrap(defers_exit, False)
+        self._fence_guard: FenceGuard | None = None
+        self._override_spawn()
+        self._override_finish(guard.wrap(instruction_of, Instruction("")))
+        self._override_arguments(arm_fence_guard)
+        self._override_causes()
+
+    def _override_spawn(self) -> None:
+        process = self.process
+        record_start = self._guard.wrap(self.causes.record_start, None)
+        watch_logs = self._guard.wrap(self._watch_logs, None)
+        spawn = process.spawn
+        spawn_as_child = process._spawn_as_child
+
+        def spawn_with_pid() -> Any:
+            if not self._admit_spawn(process):
+                return None
+            self.spawns += 1
+            record_start(process.state)
+            try:
+                return spawn()
+            finally:
+                self._flush(self)
+                watch_logs()
+
+        def prepare_and_exec(*arguments: Any) -> Any:
+            # This is the forked child, in which no exception may return to supervisord's loop.
+            with contextlib.suppress(Exception):
+                if self.notify is not None:
+                    self.notify.export()
+            try:
+                if self._fence_guard is not None:
+                    self._fence_guard.add_this_process(process.config.stopsignal)
+            except Exception:  # it must not run without its guard
+                os._exit(127)
+            return spawn_as_child(*arguments)
+
+        process.spawn = spawn_with_pid
+        process._spawn_as_child = prepare_and_exec
+
+    def _override_finish(self, instruction_of: Callable[[str], Instruction]) -> None:
+        process = self.process
+        finish = process.finish
+
+        def finish_with_status(pid: int, status: int) -> Any:
+            self._wait_status = status
+            self._is_exit_deferred = False
+            started_s = process.laststart
+            instruction = instruction_of(self.namespec)
+            if instruction.is_scheduled or (self.is_expected(status) and instruction.is_one_shot):
+                process.laststart -= process.config.startsecs  # or Supervisor would run it again
+            try:
+                return finish(pid, status)
+            finally:
+                process.laststart = started_s
+                self._wait_status = None
+
+        def finish_unless_deferred(pid: int, status: int) -> Any:
+            finish_now = functools.partial(finish_with_status, pid, status)
+            self._is_exit_deferred = self._defers_exit(self, pid, status, finish_now)
+            return None if self._is_exit_deferred else finish_now()
+
+        process.finish = finish_unless_deferred
+
+    def _override_arguments(self, arm_fence_guard: Callable[[str], FenceGuard | None]) -> None:
+        process = self.process
+        get_execv_args = process.get_execv_args
+
+        def execv_args_with_extra() -> Any:
+            filename, argv = get_execv_args()
+            # `startProcess` calls this to validate the command before it spawns. Unless the agent
+            # made that call, this is a plain start without extra arguments.
+            if process.state != ProcessStates.STARTING and not self._starting_with_args:
+                self.extra_args = ""
+            if self.extra_args:
+                argv = [*argv, *shlex.split(self.extra_args)]
+            if process.state == ProcessStates.STARTING:  # Supervisor handles an error only here
+                self._require_fence_guard(arm_fence_guard)
+            return filename, argv
+
+        process.get_execv_args = execv_args_with_extra
+
+    def _require_fence_guard(self, arm: Callable[[str], FenceGuard | None]) -> None:
+        try:
+            self._fence_guard = arm(self.namespec)
+        except Exception as error:
+            raise ProcessException(
+                f"cannot start the guard that self_fence needs ({error}). Hint: check the limits "
+                "on processes and open files, and that supervisord's Python has ctypes"
+            ) from error
+
+    def _watch_logs(self) -> None:
+        """Observe the log files that Supervisor has opened for a new run."""
+        for dispatcher in self.process.dispatchers.values():
+            # The standard output of an event listener has only a `childlog`.
+            logger = getattr(dispatcher, "normallog", getattr(dispatcher, "childlog", None))
+            for handler in logger.handlers if logger is not None else ():
+                if isinstance(handler, FileHandler):
+                    log = self.logs[dispatcher.channel]
+                    log.watch(handler, self._guard.wrap)
+                    self.log_starts[dispatcher.channel] = log.observed_end()
+
+    def _override_causes(self) -> None:
+        process = self.process
+        causes = self.causes
+        record_stop = self._guard.wrap(causes.record_stop, None)
+        stop = process.stop
+        transition = process.transition
+
+        def stop_with_cause() -> Any:
+            record_stop(process.config.options.mood)
+            return stop()
+
+        def automatic_transition() -> Any:
+            # Supervisor would send SIGKILL to a PID that it has already reaped.
+            return None if self._is_exit_deferred else causes.run_automatically(transition)
+
+        process.stop = stop_with_cause
+        process.transition = automatic_transition
+
+    @property
+    def is_started_by_agent(self) -> bool:
+        """Whether a start command from the agent is being executed."""
+        return self._starting_with_args
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the process is in a state that Supervisor regards as stopped."""
+        return self.process.state in STOPPED_STATES
+
+    def restore_args(self, extra_args: str) -> None:
+        """Restore the extra arguments of an earlier run, unless the process already has some."""
+        with contextlib.suppress(ValueError):  # ignore arguments with invalid quoting
+            shlex.split(extra_args)
+            self.extra_args = self.extra_args or extra_args
+
+    def start_with_args(self, extra_args: str, start: Callable[[], Any]) -> Any:
+        """Call `start` with `extra_args` added to the command line.
+
+        The arguments apply to this run and to Supervisor's automatic restarts of it.
+
+        Raises:
+            ValueError: `extra_args` has invalid shell quoting.
+        """
+        shlex.split(extra_args)
+        before = self.extra_args
+        self.extra_args = extra_args
+        self._starting_with_args = True
+        try:
+            return start()
+        except Exception:
+            self.extra_args = before
+            raise
+        finally:
+            self._starting_with_args = False
+
+    def note_spawn(self, mono_ns: int) -> None:
+        """Record the time of a spawn, on the clock of `monotonic_ns`."""
+        self.spawned_mono_ns = mono_ns
+        self.descendants = ()
+        self.is_adopted = False
+        self._fatal_reason = ""
+
+    def note_fatal_reason(self, reason: str) -> None:
+        """Report `reason` instead of the exit code when the process now becomes FATAL."""
+        self._fatal_reason = reason
+
+    def defer_starting(self, wall_ns: int, mono_ns: int) -> None:
+        """Store the timestamps of a STARTING event until `spawn` returns and the PID is known."""
+        self._starting = (wall_ns, mono_ns)
+
+    def take_starting(self) -> tuple[int, int] | None:
+        """Return and clear the wall and monotonic timestamps of a deferred STARTING event."""
+        timestamps = self._starting
+        self._starting = None
+        return timestamps
+
+    def note_survival(self, spawned_mono_ns: int, cause: ProcessCause) -> None:
+        """Record that the process was adopted from an earlier supervisord, and keep its cause."""
+        self.note_spawn(spawned_mono_ns)
+        self.is_adopted = True
+        self.health.record(ProcessStates.RUNNING, spawned_mono_ns / 1e9)
+        cause = cause._replace(text="supervisord: it outlived the supervisord that started it")
+        self.causes.set_cause(cause)
+        running_ns = int((self.process.laststart + self.process.config.startsecs) * 1e9)
+        self.reported = replace(self.reported, cause=cause, event_ns=running_ns)
+
+    def record_state(
+        self,
+        state: int,
+        expected: bool,
+        wall_ns: int,
+        exit_facts: dict[str, Any] | None,
+        again: bool,
+    ) -> ReportedState:
+        """Record a state change of the process, and return the previous `ReportedState`."""
+        if self.notify is not None and state not in _SPAWNED_STATES:
+            self.notify.close()
+            self.notify = None
+        if state == ProcessStates.STOPPING:
+            self.stopped_s = time.monotonic()
+        before = self.reported
+        self.reported = ReportedState(
+            state,
+            expected,
+            self.process.pid,
+            wall_ns,
+            exit_facts or before.exit,
+            self.causes.cause,
+            self.causes.restarts,
+            again,
+        )
+        self.health.record(
+            state,
+            monotonic_ns() / 1e9,
+            expected=expected,
+            will_restart=self.reported.again,
+            exit_facts=exit_facts,
+        )
+        return before
+
+    def is_expected(self, status: int) -> bool:
+        """Return whether a wait status shows an exit with one of the program's `exitcodes`."""
+        return os.WIFEXITED(status) and os.WEXITSTATUS(status) in self.process.config.exitcodes
+
+    def autorestarts(self, expected: bool) -> bool:
+        """Return whether the `autorestart` option applies to an expected or an unexpected exit."""
+        autorestart = self.process.config.autorestart
+        if not autorestart:
+            return False
+        return autorestart is RestartUnconditionally or not expected
+
+    def start_error(self) -> str:
+        """Return why Supervisor has given up on a start, with the exit status if there was one."""
+        facts = self.reported.exit or {}
+        if facts.get("signal") is not None:
+            return f"exited too quickly, by signal {facts['signal']}"
+        if facts.get("code") is not None:
+            return f"exited too quickly, with exit code {facts['code']}"
+        return spawn_error_of(self.process)
+
+    def exit_error(self) -> str:
+        """Return how the process is exiting, or '' if that is unknown."""
+        facts = self.exit_facts(0) or {}
+        if facts.get("signal") is not None:
+            return f"killed by signal {facts['signal']}"
+        return f"exit code {facts['code']}" if facts.get("code") is not None else ""
+
+    def exit_facts(self, mono_ns: int) -> dict[str, Any] | None:
+        """Return the details of the exit or failed start in progress, or None if there is none.
+
+        The keys are `code`, `signal`, `run_time_ms` and `spawn_error`, which is Supervisor's
+        message for a failed start. If no process has exited, only `spawn_error` is present.
+        """
+        if self._fatal_reason and self.process.state == ProcessStates.FATAL:
+            return {"spawn_error": self._fatal_reason}
+        backoff = self.process.state == ProcessStates.BACKOFF
+        spawn_error = spawn_error_of(self.process) if backoff else ""
+        status = self._wait_status
+        if status is None:
+            return {"spawn_error": spawn_error} if backoff else None
+        if status == UNKNOWN_STATUS:
+            spawn_error = "exit status unknown, because the process outlived its supervisord"
+        return {
+            "code": os.WEXITSTATUS(status) if os.WIFEXITED(status) else None,
+            "signal": os.WTERMSIG(status) if os.WIFSIGNALED(status) else None,
+            "run_time_ms": max(0, mono_ns - self.spawned_mono_ns) // 1_000_000,
+            "spawn_error": spawn_error,
+        }
+
+
+def spawn_error_of(process: Any) -> str:
+    """Return why Supervisor could not start a process, without its command line; '' if it could."""
+    return without_command_line(process.spawnerr or "", process.config.command)
+
+
+def hooks_of(process: Any) -> ProcessHooks | None:
+    """Return the `ProcessHooks` that the plugin has attached to a `Subprocess`, or None."""
+    return getattr(process, ATTRIBUTE, None)
+
+
+def hooks_in(group: Any) -> list[ProcessHooks]:
+    """Return the `ProcessHooks` of the processes in one of Supervisor's groups, or [] for None."""
+    return list(filter(None, map(hooks_of, group.processes.values()))) if group else []
+
+
+def find_hooks(supervisord: Any, name: str) -> ProcessHooks | None:
+    """Return the `ProcessHooks` of the process with this name or namespec, or None."""
+    group_name, process_name = split_namespec(name)
+    group = supervisord.process_groups.get(group_name)
+    return hooks_of(group.processes.get(process_name)) if group else None
+
+
+def monotonic_ns() -> int:
+    """Return a monotonic time in ns that keeps counting while the machine is suspended."""
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME)

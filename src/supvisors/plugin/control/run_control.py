@@ -1,0 +1,640 @@
+"""Passes Supervisor's starts, stops and exits to `RunTracker`, and enforces its decisions.
+
+A *run* is one execution of a program. The agent's own process is not tracked, so that nothing here
+can keep it from starting.
+"""
+
+from __future__ import annotations
+
+import signal
+import threading
+import time
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, SupervisorStates
+from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
+
+from supvisors.domain.runs import (
+    BY_SELF_FENCE,
+    BY_UPDATE,
+    CauseCode,
+    CheckOutcome,
+    ExecutionId,
+    Instructions,
+    Phase,
+    ProcessCause,
+    RunCommand,
+)
+from supvisors.plugin.config.failover_rules import read_group_rules
+from supvisors.plugin.config.own_instance import state_dir_conflict
+from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.control.command_line import without_command_line
+from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
+from supvisors.plugin.control.notify_socket import NotifySocket
+from supvisors.plugin.control.process_hooks import CHANNELS, UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.main_loop.wake import Wakeups
+from supvisors.plugin.own_programs.agent_program import agent_of, is_agent, user_of
+from supvisors.plugin.recovery.run_files import RunFiles
+from supvisors.plugin.rpc.callers import caller, is_local
+from supvisors.plugin.rpc.responses import fault
+from supvisors.supervision import fence_guard
+from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.process_tree import ProcessTree, has_other_end
+from supvisors.supervision.runs.conditions import Rejection
+from supvisors.supervision.runs.tracker import RunTracker
+
+GROUP_POLL_S: Final = 0.02
+KILL_REPEAT_S: Final = 1.0
+
+_SHUTDOWN_SIGNALS: Final = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGQUIT})
+
+_REJECTIONS: Final = {
+    Rejection.STALE: (
+        "{0} is not started, because a later command or run has made this command obsolete"
+    ),
+    Rejection.ALIVE: "{0} is still ending or restarting. Hint: try again when it has stopped",
+    Rejection.DISABLED: "{0} is disabled: run 'supvisors enable {0}' first",
+    Rejection.SURPLUS: "{0} is above the count of {1}. Hint: raise it with 'supvisors scale {1} N'",
+    Rejection.STOPPED: (
+        "{0} is stopped in the whole cluster, and this command may not override that. Hint: run "
+        "'supvisors start {0}' on a director"
+    ),
+    Rejection.SELF_FENCED: (
+        "{0} has self_fence in the rules, so only the master may start it. Hint: run "
+        "'supvisors start {0}'"
+    ),
+    Rejection.NOT_HOME: (
+        "{0} has failover in the rules and may belong on another host, and this command cannot "
+        "ask the master. Hint: run 'supvisors start {0}' on a director. Without a master, start it "
+        "on the host that last ran it, or run 'supvisors start {0} --here', which needs the agent"
+    ),
+    Rejection.NO_PERMIT: (
+        "{0} has self_fence in the rules, and this host has no permit yet. Hint: if this lasts, "
+        "check that the master reaches a majority of the directors"
+    ),
+    Rejection.OTHER_RULES: (
+        "the master and this host have different self_fence rules for {0}. Hint: if this lasts, "
+        "run 'supvisors rules apply FILE' with the newest rules file"
+    ),
+}
+
+
+@dataclass
+class _Remainder:
+    """A process group that has outlived its leader.
+
+    Attributes:
+        kill_s: when the group gets SIGKILL, on `time.monotonic`.
+        finish: lets Supervisor see the leader's exit, if that has been held back.
+    """
+
+    namespec: str
+    group: ProcessGroup
+    kill_s: float
+    finish: Callable[[], object] | None = None
+
+
+def _stop_process(hooks: ProcessHooks, cause: ProcessCause) -> None:
+    process = hooks.process
+    if process.state == ProcessStates.EXITED:  # it is waiting for `autorestart`
+        hooks.causes.set_cause(cause)
+        process.change_state(ProcessStates.STOPPED)
+    elif process.state in RUNNING_STATES:
+        with hooks.causes.attributed_to(cause):
+            process.stop()
+
+
+class RunControl:
+    """Allows or rejects the starts in one supervisord, and tracks how each program's run ends.
+
+    The same instance is used across reloads.
+
+    Args:
+        is_connected: returns whether the agent is connected.
+        read_renewals: applies the renewals of the permit that the agent has sent.
+        socket_directory: returns the directory for notify and guard sockets, or ''.
+        on_trigger: called with the namespec of a process whose watchdog must be evaluated now.
+    """
+
+    def __init__(
+        self,
+        guard: Guard,
+        incarnation: str,
+        is_connected: Callable[[], bool],
+        read_renewals: Callable[[], None],
+        socket_directory: Callable[[], str],
+        on_trigger: Callable[[str], None],
+    ) -> None:
+        self.tracker = RunTracker(incarnation, time.time_ns, is_connected, fence_guard.now_s)
+        self.files = RunFiles(guard)
+        self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
+        self._guard = guard
+        self._supervisord: Any = None
+        self._wakeups: Wakeups | None = None
+        self._is_instructed = False
+        self._remainders: list[_Remainder] = []
+        self._next_poll_s = 0.0
+        self._configs: object = None
+        self._rereads = 0
+        self._fence_due_s: float | None = None
+        self._read_renewals = guard.wrap(read_renewals, None)
+        self._socket_directory = socket_directory
+        self._on_trigger = on_trigger
+        #: The UNHEALTHY and self-fenced processes that are being stopped, with their descendants.
+        self._families: dict[ProcessHooks, ProcessGroup] = {}
+        #: All restarts in one iteration of supervisord's loop share one scan of /proc.
+        self._tree: ProcessTree | None = None
+
+    # --- supervisord -----------------------------------------------------------------------
+
+    def begin(self, supervisord: Any, wakeups: Wakeups) -> None:
+        """Load the saved state, before a supervisord that starts or reloads spawns anything."""
+        is_first = self._supervisord is None
+        self._supervisord = supervisord
+        self._wakeups = wakeups
+        if not is_first:
+            self.tracker.reloaded()
+            self.tracker.programs.drop_oldest(lambda name: bool(self._process(name)))
+            for report in self.tracker.programs.take_changes():
+                self._check_gone(report.namespec)
+        options = supervisord.options
+        directory = options.supvisors.effective.get("state_dir", "").strip()
+        if self._guard.wrap(state_dir_conflict, "")(options):
+            directory = ""  # the files in there belong to another supervisord
+        self.files.open(options, directory, user_of(agent_of(supervisord)))
+        if not self._is_instructed:
+            self.tracker.instruct(self.files.instructions())
+        if is_first:
+            stops = self.files.local_stops()
+            self.tracker.restore(self.files.take_ended_runs(), stops)
+            self.files.load_unfinished_groups()
+        if not self.tracker.conditions.instructions.has_stored_rules:
+            with suppress(OSError, ValueError, SyntaxError):  # the agent reports the error
+                self.tracker.conditions.set_group_rules(
+                    read_group_rules(options.supvisors.effective)
+                )
+
+    def end(self, *, is_last: bool) -> None:
+        """Kill leftover process groups after supervisord has stopped all its programs.
+
+        Args:
+            is_last: supervisord is exiting and not reloading, so the run state is also saved.
+        """
+        self._wakeups = None
+        for remainder in self._remainders:
+            remainder.group.send(signal.SIGKILL)
+        if is_last:
+            self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
+
+    def instruct(self, instructions: Instructions) -> None:
+        """Store the desired state from the agent, such as which programs are stopped or disabled.
+
+        It stays valid if the agent exits or supervisord reloads.
+        """
+        self._is_instructed = True
+        self.tracker.instruct(instructions)
+
+    def poll(self) -> None:
+        """Check leftover process groups and health restarts, and save the local stops."""
+        self.detect_shutdown()
+        if self._remainders and time.monotonic() >= self._next_poll_s:
+            self._poll_remainders()
+        if self._families:
+            self._respawn_unhealthy()
+        self._tree = None
+        self.files.save_stops(self.tracker.local_stops())
+        self.files.save_runs(tuple(self.tracker.programs.updated.values()))
+        self.files.save_unfinished_groups()
+
+    def fence(self) -> None:
+        """Stop the `self_fence` programs whose permit from the master has expired.
+
+        Also schedule a wake-up of the loop for the next expiry.
+        """
+        now_s = fence_guard.now_s()
+        due_s = self.tracker.permit.fence_due_s
+        if self.fence_guards.is_overdue or (due_s is not None and due_s <= now_s):
+            self._read_renewals()  # renewals may have arrived during a long loop iteration
+        for namespec in self.tracker.permit.take_fenced():
+            self._guard.wrap(self._stop_fenced, None)(namespec)
+        self.fence_guards.close_finished(now_s)
+        due_s = self.tracker.permit.fence_due_s
+        if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
+            self._wakeups.at(time.time() + due_s - fence_guard.now_s())
+        self._fence_due_s = due_s
+
+    def arm_fence_guard(self, namespec: str) -> FenceGuard | None:
+        """Return the guard for a program's next process, or None; see `FenceGuards.for_spawn`."""
+        run = self.tracker.run(namespec)
+        if run is None or not run.self_fence_s:
+            return None
+        options = self._supervisord.options
+        agent_uid = user_of(agent_of(self._supervisord))
+        return self.fence_guards.for_spawn(namespec, run.self_fence_s, options, agent_uid)
+
+    def _stop_fenced(self, namespec: str) -> None:
+        hooks = hooks_of(self._process(namespec))
+        if hooks is None:
+            return
+        _stop_process(hooks, BY_SELF_FENCE)
+        self._guard.log(
+            "warn",
+            f"stopping {namespec}, because it has self_fence and this host has no permit from the "
+            "master. Hint: check the agent and the network of this host",
+        )
+
+    def stop_for_update(self, hooks: ProcessHooks) -> bool:
+        """Stop a process whose definition is being replaced; return whether it was active."""
+        programs = self.tracker.programs
+        was_active = programs.end(programs.get(hooks.namespec), Phase.STOPPED_BY_UPDATE)
+        _stop_process(hooks, BY_UPDATE)
+        return was_active
+
+    def detect_shutdown(self) -> None:
+        """Check whether supervisord has begun a shutdown or reload, and record that.
+
+        Supervisor's own event for this comes one loop iteration later. It also reaps children
+        before it handles its queued signals, and systemd sends SIGTERM to both at the same time.
+        """
+        options = self._supervisord.options
+        is_signalled = not _SHUTDOWN_SIGNALS.isdisjoint(options.signal_receiver._signals_recvd)
+        mood = SupervisorStates.SHUTDOWN if is_signalled else options.mood
+        if mood < SupervisorStates.RUNNING:
+            is_reload = mood == SupervisorStates.RESTARTING
+            for namespec in self.tracker.leave("reload" if is_reload else "shutdown"):
+                self._check_gone(namespec)
+
+    def remove(self, group: Iterable[ProcessHooks]) -> None:
+        """Record that processes were removed from supervisord, which ends their runs."""
+        namespecs = [hooks.namespec for hooks in group]
+        self.tracker.remove(namespecs, self._caller())
+        for namespec in namespecs:
+            self._check_gone(namespec)
+        recent = set(namespecs)  # an update is about to add them again
+        self.tracker.programs.drop_oldest(lambda name: name in recent or bool(self._process(name)))
+
+    def _caller(self) -> Hashable:
+        """Return an ID for Supervisor's current caller, to recognise the stops of an update.
+
+        The ID is normally the caller's connection. Another Supervisor plugin has none, so its ID
+        changes with each reread of the configuration. An update begins with a reread, which
+        separates the update's stops from that plugin's earlier stops.
+        """
+        is_main = threading.current_thread() is threading.main_thread()
+        if is_main and (connection := caller()) is not None:
+            return connection
+        configs = self._supervisord.options.process_group_configs
+        if configs is not self._configs:
+            self._configs = configs
+            self._rereads += 1
+        return "plugin", self._rereads
+
+    # --- starts ----------------------------------------------------------------------------
+
+    @contextmanager
+    def starting(self, hooks: ProcessHooks, command: RunCommand | None = None) -> Iterator[None]:
+        """Check that a start is allowed and record it, around the block that starts the process.
+
+        If the block does not spawn the process, the start is recorded as failed.
+
+        Args:
+            command: the master's start command, or None for a manual start.
+
+        Raises:
+            RPCError: the start is rejected.
+        """
+        if is_agent(hooks.process):
+            yield
+            return
+        if rejection := self._guard.wrap(self._begin_run, None)(hooks, command):
+            raise self.fault(hooks, rejection)
+        spawns = hooks.spawns
+        error = "Supervisor did not spawn the process"
+        try:
+            yield
+        except (RPCError, ValueError) as failure:
+            text = str(failure)
+            if isinstance(failure, RPCError):
+                text = failure.text.removeprefix(f"{getFaultDescription(failure.code)}: ")
+            error = without_command_line(text, hooks.process.config.command)
+            raise
+        finally:
+            if hooks.spawns == spawns:
+                self.tracker.gave_up(hooks.namespec, error)
+                self._check_gone(hooks.namespec)
+
+    def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
+        self.detect_shutdown()
+        is_due = self.tracker.awaits_restart(hooks.namespec)
+        hooks.causes.is_counted_restart = is_due and command is not None
+        if command is not None:
+            return self.tracker.start_by_command(hooks.namespec, command)
+        return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
+
+    def fault(self, hooks: ProcessHooks, rejection: Rejection) -> RPCError:
+        """Return Supervisor's fault for a rejected start."""
+        if rejection is Rejection.LEAVING:
+            return RPCError(Faults.SHUTDOWN_STATE)
+        runs_here = rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES
+        if runs_here or rejection is Rejection.ELSEWHERE:
+            return RPCError(Faults.ALREADY_STARTED, hooks.namespec)
+        program = self.tracker.instruction(hooks.namespec).surplus_of
+        return self.start_fault(_REJECTIONS[rejection].format(hooks.namespec, program))
+
+    def start_fault(self, text: str) -> RPCError:
+        """Log why a start command has failed, and return its fault."""
+        self._guard.log("warn", f"rejected a start command: {text}")
+        return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
+
+    def is_skipped_by_start_all(self, process: Any) -> bool:
+        """Return whether `start all` must skip a stopped program that belongs on other hosts.
+
+        A skipped program is logged.
+        """
+        hooks = hooks_of(process)
+        if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
+            return False
+        instruction = self.tracker.instruction(hooks.namespec)
+        if instruction.surplus_of:
+            reason = f"which is above the count of {instruction.surplus_of}"
+        elif self.tracker.failover.is_placed_by_master(hooks.namespec):
+            return False
+        elif instruction.assigned_to:
+            reason = f"which is assigned to {instruction.assigned_to}"
+        elif instruction.is_excluded and self.tracker.run(hooks.namespec) is None:
+            reason = "whose rule does not allow this host"
+        else:
+            return False
+        self._guard.log("info", f"'start all' skips {hooks.namespec}, {reason}")
+        return True
+
+    def admit_spawn(self, hooks: ProcessHooks) -> bool:
+        """Return whether Supervisor may spawn the process now."""
+        namespec = hooks.namespec
+        if is_agent(hooks.process):
+            return True
+        if not hooks.causes.is_automatic:
+            # Another plugin may call `spawn` without `startProcess`.
+            return self.tracker.is_active(namespec) or self._begin_run(hooks, None) is None
+        if hooks.process.state == ProcessStates.STOPPED:
+            return self._autostart(hooks)
+        if self.tracker.instruction(namespec).has_checks and self._has_remainder(namespec):
+            return False  # old workers could hold the port, or pass the new process's checks
+        may_continue = self.tracker.respawn(namespec)
+        self._check_gone(namespec)
+        return may_continue
+
+    def _autostart(self, hooks: ProcessHooks) -> bool:
+        group = hooks.process.group
+        if self._supervisord.process_groups.get(hooks.group) is not group:
+            return False  # Supervisor visits a group once more after its removal
+        rejection = self.tracker.autostart(
+            hooks.namespec, has_failover=bool(sections_of(group.config))
+        )
+        if rejection in (Rejection.STOPPED, Rejection.DISABLED):
+            done = "stopped" if rejection is Rejection.STOPPED else "disabled"
+            self._guard.log(
+                "info",
+                f"autostart of {hooks.namespec} is skipped because an operator has {done} it",
+            )
+        elif rejection is Rejection.SELF_FENCED:
+            self._guard.log("info", f"autostart of {hooks.namespec} is skipped: it has self_fence")
+        elif rejection is Rejection.FAILOVER:
+            self._guard.log("info", f"autostart of {hooks.namespec} is skipped: it has failover")
+        elif rejection is Rejection.UNCHECKED:
+            why = "only the master knows whether a new managed program should run on a member"
+            self._guard.log("info", f"autostart of {hooks.namespec} is skipped: {why}")
+        return rejection is None
+
+    # --- health checks ---------------------------------------------------------------------
+
+    def open_notify_socket(self, hooks: ProcessHooks) -> None:
+        """Create the notify socket for a process that is about to be spawned, if it needs one."""
+        namespec = hooks.namespec
+        instruction = self.tracker.instruction(namespec)
+        if hooks.process.pid or not (instruction.awaits_notify or instruction.watchdog_s):
+            return
+
+        def on_readiness(is_ready: bool) -> None:
+            run = self.tracker.run(namespec)
+            if run is not None and self.tracker.instruction(namespec).awaits_notify:
+                outcome = CheckOutcome.PASSED if is_ready else CheckOutcome.WITHDRAWN
+                self.tracker.health.record_check(namespec, run.execution_id, outcome)
+
+        hooks.notify = NotifySocket(
+            self._guard,
+            instruction.watchdog_s,
+            fence_guard.now_s,
+            on_readiness,
+            lambda: self._on_trigger(namespec),
+        )
+        try:
+            if not (directory := self._socket_directory()):
+                raise OSError("the directory of the PID table is missing")
+            socket_map = self._supervisord.options.get_socket_map()
+            hooks.notify.open(directory, hooks.process.config.uid, socket_map)
+        except OSError as error:
+            self._guard.log(
+                "error",
+                f"cannot create the notify socket of {namespec}: {error}. Hint: remove the cause, "
+                "for example by raising minfds, and restart the process",
+            )
+
+    def restart_unhealthy(
+        self, hooks: ProcessHooks, execution: ExecutionId, *, has_worked: bool
+    ) -> float | None:
+        """Stop an UNHEALTHY process if its restart is due. `poll` spawns it again.
+
+        Returns:
+            the time in seconds until the restart is due, or None if it has begun or is not allowed.
+        """
+        self.detect_shutdown()
+        run = self.tracker.run(hooks.namespec)
+        if run is None or not hooks.process.config.command:  # adopted, and no longer configured
+            return None
+        if not self.tracker.health.restart_unhealthy(
+            hooks.namespec, execution, has_worked=has_worked
+        ):
+            return self.tracker.health.restart_delay_s(hooks.namespec, execution)
+        self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
+        self._record_family(hooks)
+        with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, run.health_reason)):
+            hooks.process.stop()
+        return None
+
+    def cancel_restart(self, hooks: ProcessHooks) -> bool:
+        """Record Supervisor's stop command if the process is being restarted; return if it was."""
+        # The agent's own stop arrives here too, when the run has ended but the process still runs.
+        is_running = hooks.process.state in RUNNING_STATES
+        if is_running or not self.tracker.is_between_runs(hooks.namespec):
+            return False
+        hooks.causes.record_stop(self._supervisord.options.mood)
+        self.tracker.stop_between_runs(hooks.namespec, self._caller(), is_trusted=not is_local())
+        if hooks.process.state in (ProcessStates.EXITED, ProcessStates.FATAL):
+            hooks.process.change_state(ProcessStates.STOPPED)
+        elif not hooks.process.pid:
+            self._check_gone(hooks.namespec)
+        return True
+
+    def _respawn_unhealthy(self) -> None:
+        for hooks in [each for each in self._families if not each.process.pid]:
+            del self._families[hooks]
+            namespec = hooks.namespec
+            if self.tracker.health.is_restarting(namespec) and self.tracker.respawn(namespec):
+                hooks.causes.is_counted_restart = True
+                text = f"restarted because {hooks.causes.cause.text}"
+                with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, text)):
+                    hooks.process.spawn()
+            self._check_gone(namespec)
+
+    # --- changes of state ------------------------------------------------------------------
+
+    def observe(self, hooks: ProcessHooks, state: int, expected: bool) -> bool:
+        """Record a process's state change; return whether `autorestart` will start it again."""
+        self.detect_shutdown()
+        tracker = self.tracker
+        namespec = hooks.namespec
+        restarts = state == ProcessStates.EXITED and hooks.autorestarts(expected)
+        if is_agent(hooks.process):
+            return restarts and tracker.conditions.leaving is None
+        is_restarting = tracker.health.is_restarting(namespec)
+        match state:
+            case ProcessStates.STARTING:
+                tracker.spawned(namespec)
+            case ProcessStates.BACKOFF:
+                tracker.reaped(namespec)
+            case ProcessStates.RUNNING:
+                tracker.running(namespec)
+            case ProcessStates.STOPPED if is_restarting:
+                tracker.reaped(namespec)
+            case ProcessStates.STOPPING | ProcessStates.STOPPED if not is_restarting:
+                tracker.stop_locally(namespec, self._caller(), is_trusted=not is_local())
+            case ProcessStates.EXITED:
+                restarts = tracker.exited(
+                    namespec, is_expected=expected, autorestarts=restarts, error=hooks.exit_error()
+                )
+            case ProcessStates.FATAL:
+                tracker.gave_up(namespec, hooks.start_error())
+        self._observe_stop(hooks, state)
+        return restarts
+
+    def _observe_stop(self, hooks: ProcessHooks, state: int) -> None:
+        if state == ProcessStates.STOPPING and self._is_self_fenced(hooks.namespec):
+            self._record_family(hooks)
+        elif state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
+            self._check_gone(hooks.namespec)
+
+    def _check_gone(self, namespec: str) -> None:
+        """Record that a program has no process left, unless its process group still has members."""
+        if not self._has_remainder(namespec):
+            self.tracker.gone(namespec)
+
+    # --- process groups --------------------------------------------------------------------
+
+    def defers_exit(
+        self, hooks: ProcessHooks, pid: int, status: int, finish: Callable[[], object]
+    ) -> bool:
+        """Handle the rest of a managed program's process group after its leader has exited.
+
+        During a stop, the process stays STOPPING until its group is empty. Everything that waits
+        for the stop then waits for the group, which is killed after `stopwaitsecs`. After
+        a crash the rest is stopped likewise, because it could otherwise run beside a replacement.
+        After any other exit it is left alone: it may be a daemon that the program has started.
+
+        This applies to services, to programs with `killasgroup`, and to those with health checks.
+        Checks test all of a program's processes, so they add the descendants in other groups.
+        So does `self_fence`, because no part of such a program may run twice.
+
+        Args:
+            status: the leader's wait status.
+
+        Returns:
+            whether `finish` is called later, from here.
+        """
+        process = hooks.process
+        config = process.config
+        group = self._families.get(hooks) or ProcessGroup(pid)
+        instruction = self.tracker.instruction(hooks.namespec)
+        is_checked = instruction.has_checks or hooks in self._families
+        # `stopasgroup` implies `killasgroup`.
+        owns_group = is_checked or (instruction.is_managed and config.killasgroup)
+        owns_family = is_checked or self._is_self_fenced(hooks.namespec)
+        if not (owns_group or owns_family or instruction.is_service):
+            return False
+        is_stopping = bool(process.state == ProcessStates.STOPPING)
+        is_unwanted = instruction.keeps_running or (is_checked and hooks.is_adopted)
+        is_expected = hooks.is_expected(status)
+        if is_expected and hooks.autorestarts(is_expected) and not owns_group:
+            is_unwanted = False  # a worker exits after some tasks, which its children may finish
+        is_crash = not is_expected and status != UNKNOWN_STATUS
+        if not (is_stopping or is_unwanted or is_crash):
+            return False
+        pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS) if owns_family)
+        if in_use := [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]:
+            self._add_descendants(group, in_use)
+        if not group.exists():
+            return False
+        if owns_family or instruction.is_service or config.stopasgroup:
+            group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)
+        kill_s = (hooks.stopped_s if is_stopping else time.monotonic()) + config.stopwaitsecs
+        remainder = _Remainder(hooks.namespec, group, kill_s, finish if is_stopping else None)
+        self._remainders.append(remainder)
+        if len(self._remainders) == 1:
+            self._schedule_poll()
+        return is_stopping
+
+    def _is_self_fenced(self, namespec: str) -> bool:
+        run = self.tracker.run(namespec)
+        return run is not None and run.self_fence_s > 0
+
+    def _record_family(self, hooks: ProcessHooks) -> None:
+        """Find a process's descendants before it is stopped, while it is still their ancestor."""
+        self._families[hooks] = ProcessGroup(hooks.process.pid)
+        self._add_descendants(self._families[hooks])
+        hooks.descendants = self._families[hooks].descendants
+
+    def _has_remainder(self, namespec: str) -> bool:
+        return any(remainder.namespec == namespec for remainder in self._remainders)
+
+    def _add_descendants(self, group: ProcessGroup, pipes: Collection[int] = ()) -> None:
+        with suppress(OSError):  # without /proc, the group itself can still be signalled
+            self._tree = self._tree or ProcessTree()
+            group.add_descendants(self._tree, pipes)
+
+    def _kill(self, remainder: _Remainder) -> None:
+        if remainder.group.descendants:
+            self._add_descendants(remainder.group)  # it may have forked since the stop began
+        self._guard.log("warn", f"killing the remaining processes of {remainder.namespec}")
+        remainder.group.send(signal.SIGKILL)
+        remainder.kill_s = time.monotonic() + KILL_REPEAT_S
+
+    def _poll_remainders(self) -> None:
+        for remainder in list(self._remainders):
+            if remainder.group.has_members():
+                if time.monotonic() >= remainder.kill_s:
+                    self._kill(remainder)
+                continue
+            self._remainders.remove(remainder)
+            if remainder.finish is not None:
+                remainder.finish()
+            elif not self._has_process(remainder.namespec):
+                self._check_gone(remainder.namespec)
+        self._schedule_poll()  # also after the last one, because `autorestart` may wait for it
+
+    def _process(self, namespec: str) -> Any:
+        group_name, _, name = namespec.partition(":")
+        group = self._supervisord.process_groups.get(group_name)
+        return group.processes.get(name) if group is not None else None
+
+    def _has_process(self, namespec: str) -> bool:
+        process = self._process(namespec)
+        return process is not None and bool(process.pid)
+
+    def _schedule_poll(self) -> None:
+        self._next_poll_s = time.monotonic() + GROUP_POLL_S
+        if self._wakeups is not None:
+            self._wakeups.at(time.time() + GROUP_POLL_S)

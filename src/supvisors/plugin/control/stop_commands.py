@@ -1,0 +1,66 @@
+"""Lets Supervisor's own stop commands cancel a restart or a retry that has yet to happen.
+
+Such a process is not running, so Supervisor would skip it or reject the command. It would then be
+started again, although an operator wants it stopped.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from typing import Any
+
+from supervisor import rpcinterface
+from supervisor.http import NOT_DONE_YET
+
+from supvisors.domain.runs import ACTIVE_PHASES
+from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks, hooks_of
+from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.guard import Guard
+
+
+def _until_next_spawn(hooks: ProcessHooks, response: Any) -> Any:
+    """End the wait for a stop also if the master has started the process between two polls."""
+    spawns = hooks.spawns
+
+    @functools.wraps(response)
+    def poll() -> Any:
+        return hooks.spawns != spawns or response()
+
+    return poll if callable(response) else response
+
+
+def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
+    """Patch Supervisor's stop commands to treat a process that is being restarted as running."""
+    interface = rpcinterface.SupervisorNamespaceRPCInterface
+    stop_one: Callable[..., Any] = interface.stopProcess
+    is_running: Callable[[Any], bool] = rpcinterface.isRunning
+    if hasattr(stop_one, "supvisors"):
+        return
+    find = guard.wrap(find_hooks, None)
+    cancel_restart = guard.wrap(runs.cancel_restart, False)
+
+    @functools.wraps(stop_one)  # Supervisor shows the docstring to its users
+    def stopProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
+        hooks = find(self.supervisord, name)
+        if hooks is None:
+            return stop_one(self, name, wait)
+        if not cancel_restart(hooks):
+            return _until_next_spawn(hooks, stop_one(self, name, wait))
+
+        def wait_until_stopped() -> Any:
+            run = runs.tracker.run(hooks.namespec)
+            is_ending = run is not None and run.is_alive and run.phase not in ACTIVE_PHASES
+            return NOT_DONE_YET if is_ending else True
+
+        wait_until_stopped.delay = 0  # type: ignore[attr-defined]
+        return wait_until_stopped if wait else True
+
+    def is_running_or_restarting(process: Any) -> bool:
+        hooks = hooks_of(process)
+        is_restarting = hooks is not None and runs.tracker.is_between_runs(hooks.namespec)
+        return is_restarting or is_running(process)
+
+    stopProcess.supvisors = True  # type: ignore[attr-defined]
+    interface.stopProcess = stopProcess
+    rpcinterface.isRunning = is_running_or_restarting  # it selects the processes of a group

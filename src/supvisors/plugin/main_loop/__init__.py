@@ -1,0 +1,1 @@
+"""Keeps supervisord's main loop responsive: it must neither sleep nor block while work is due."""

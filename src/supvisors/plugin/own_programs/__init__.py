@@ -1,0 +1,1 @@
+"""Supervises the two programs of Supvisors itself: the agent and the HTTP server."""

@@ -1,0 +1,243 @@
+"""Files in `state_dir` that preserve operators' stops and ended runs for the next supervisord.
+
+- `instructions.json` has the desired state of the programs, such as stopped or disabled. The agent
+  writes it.
+- `local_stops.json` names the managed programs that were stopped with `supervisorctl stop`. It is
+  updated in the background, and only prevents `autostart`, so a stale copy cannot start anything.
+- `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
+  next supervisord starts a program. In between it holds only the runs that an update has stopped,
+  until they are replaced. The master may still count those as stopped by an operator.
+- `unfinished_groups.json` names the groups whose last `cluster update` has not succeeded.
+
+A `ChildProcess` does the writing. It runs as the agent's user, who owns the directory.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import json
+import os
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from supvisors.domain.notice import Notice
+from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
+from supvisors.files.reading import read_whole
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.main_loop.child_process import ChildProcess
+from supvisors.supervision.run_json import instructions_from_json, report_to_json, run_from_json
+
+T = TypeVar("T")
+
+INSTRUCTIONS: Final = "instructions"
+LOCAL_STOPS: Final = "local_stops"
+ENDED_RUNS: Final = "ended_runs"
+UNFINISHED_GROUPS: Final = "unfinished_groups"
+VERSION: Final = 1
+FILE_BYTES_MAX: Final = 16 * 1024 * 1024
+#: The least time between two background writes, and from a failed one to the next.
+WRITE_SPACING_S: Final = 0.5
+RETRY_S: Final = 5.0
+
+_STOPS_AT_RISK: Final = (
+    "autostart may start programs that an operator had stopped. Hint: stop those programs again"
+)
+
+
+class RunFiles:
+    """Reads and writes the plugin's files in `state_dir`. An invalid file counts as empty.
+
+    Attributes:
+        problem: why the stopped programs cannot be saved and how to fix that, or None.
+        unfinished_groups: the content of that file. `save_unfinished_groups` writes any change.
+    """
+
+    def __init__(self, guard: Guard) -> None:
+        self.problem: Notice | None = None
+        self.unfinished_groups: frozenset[str] = frozenset()
+        self._saved_groups: frozenset[str] | None = frozenset()
+        self._guard = guard
+        self._options: Any = None
+        self._directory = ""
+        self._uid = 0
+        self._saved_stops: frozenset[str] | None = frozenset()
+        self._saved_runs: Sequence[ProgramReport] = ()
+        self._next_write_s = 0.0
+        self._writer = ChildProcess(guard.wrap(self._note_result, None))
+        self._writer_path = ""
+
+    def open(self, options: Any, directory: str, uid: int) -> None:
+        """Set the directory for the plugin's state files, after a start or reload of supervisord.
+
+        Args:
+            options: Supervisor's `ServerOptions`.
+            directory: `state_dir`. Unless it is an absolute path, nothing is read or written.
+            uid: the agent's user.
+        """
+        self._options = options
+        self._directory = directory if os.path.isabs(directory) else ""
+        self._uid = uid
+        self._writer.attach(options)
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def instructions(self) -> Instructions:
+        """Return the programs' desired state, such as stopped or disabled, saved by the agent."""
+        return self._read(INSTRUCTIONS, _parse_instructions, _STOPS_AT_RISK) or Instructions()
+
+    def local_stops(self) -> frozenset[str]:
+        """Return the programs that `supervisorctl stop` stopped under earlier supervisords."""
+        found = self._read(LOCAL_STOPS, _parse_names, _STOPS_AT_RISK)
+        self._saved_stops = found or frozenset()
+        return self._saved_stops
+
+    def load_unfinished_groups(self) -> None:
+        """Set `unfinished_groups` to what an earlier supervisord has saved."""
+        consequence = "a reverted release may go unnoticed. Hint: run 'supvisors cluster update'"
+        found = self._read(UNFINISHED_GROUPS, _parse_names, consequence)
+        self.unfinished_groups = self._saved_groups = found or frozenset()
+
+    def take_ended_runs(self) -> list[ProgramReport]:
+        """Return the programs' last runs as saved at the last shutdown, and delete their file.
+
+        The result is empty if the file cannot be deleted, because it could later be out of date.
+        """
+        consequence = "the cluster may not learn how the last runs on this host ended"
+        found = self._read(ENDED_RUNS, _parse_runs, consequence)
+        if not found or not self._writer.wait():
+            return []
+        self._start_writer(ENDED_RUNS, None)
+        return found if self._writer.wait() and not self.problem else []
+
+    def _path(self, name: str) -> str:
+        return self._directory and os.path.join(self._directory, f"{name}.json")
+
+    def _read(self, name: str, parse: Callable[[list[Any]], T], consequence: str) -> T | None:
+        if not self._directory:
+            return None
+        path = self._path(name)
+        try:
+            content = json.loads(read_whole(path, FILE_BYTES_MAX, {os.geteuid(), self._uid}))
+            if content["v"] != VERSION:
+                raise ValueError(f"unsupported file version, expected {VERSION}")
+            if not isinstance(content[name], list):
+                raise ValueError(f"'{name}' is not a list")
+            return parse(content[name])
+        except FileNotFoundError:
+            return None
+        except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
+            self._guard.log("error", f"cannot read {path} ({error}), so {consequence}")
+            return None
+
+    # --- writing ---------------------------------------------------------------------------
+
+    def save_stops(self, stops: frozenset[str]) -> None:
+        """Save the programs stopped by `supervisorctl stop` in the background, if they changed.
+
+        Call this in every iteration of supervisord's loop.
+        """
+        if stops is self._saved_stops or self._writer.pid or time.monotonic() < self._next_write_s:
+            return
+        is_changed = stops != self._saved_stops
+        self._saved_stops = stops
+        if is_changed:
+            self._next_write_s = time.monotonic() + WRITE_SPACING_S
+            self._start_writer(LOCAL_STOPS, sorted(stops))
+
+    def save_runs(self, runs: Sequence[ProgramReport]) -> None:
+        """Save ended runs in the background, if they changed and no other write is in progress."""
+        if runs != self._saved_runs and not self._writer.pid:
+            self._saved_runs = runs
+            self._start_writer(ENDED_RUNS, [report_to_json(each) for each in runs] or None)
+
+    def save_unfinished_groups(self) -> None:
+        """Save `unfinished_groups` in the background, if they changed."""
+        is_free = not self._writer.pid and time.monotonic() >= self._next_write_s
+        if is_free and self.unfinished_groups != self._saved_groups:
+            self._saved_groups = self.unfinished_groups
+            self._start_writer(UNFINISHED_GROUPS, sorted(self.unfinished_groups) or None)
+
+    def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
+        """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
+        saves = (
+            partial(self.save_stops, stops),
+            partial(self.save_runs, ended_runs),
+            self.save_unfinished_groups,
+        )
+        for save in saves:
+            if not self._writer.wait():
+                return
+            self._next_write_s = 0.0
+            save()
+        self._writer.wait()
+
+    def _note_result(self, code: int) -> None:
+        if not code:
+            self.problem = None
+            return
+        problem = Notice(
+            "runs_not_written",
+            f"cannot write {self._writer_path} ({os.strerror(code)}), so local stops and the ends "
+            "of runs may be forgotten when supervisord restarts",
+            "make sure that the disk is not full and that the agent's user can write to this "
+            "directory",
+        )
+        if problem != self.problem:
+            self._guard.log("error", str(problem))
+        self.problem = problem
+        self._saved_stops = None  # the next successful write also clears the problem
+        self._saved_groups = None
+        self._next_write_s = time.monotonic() + RETRY_S
+
+    def _start_writer(self, name: str, entries: list[Any] | None) -> None:
+        """Fork a child that replaces a file, or removes it if `entries` is None."""
+        if not self._directory:
+            return
+        self._writer_path = self._path(name)
+        data = None if entries is None else json.dumps({"v": VERSION, name: entries}).encode()
+        self._writer.start(lambda: self._write_as_child(data))
+
+    def _write_as_child(self, data: bytes | None) -> None:
+        if self._uid != os.getuid() and self._options.drop_privileges(self._uid):
+            raise PermissionError(errno.EPERM, "cannot switch to the agent's user")
+        _replace_file(self._writer_path, data)
+
+
+def _replace_file(path: str, data: bytes | None) -> None:
+    """Atomically and durably replace a file, or remove it if `data` is None."""
+    directory, name = os.path.split(path)
+    temporary = os.path.join(directory, f".{name}.new")
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(path if data is None else temporary)
+    if data is not None:
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
+            stream.write(data)
+            stream.flush()
+            os.fsync(stream.fileno())
+        os.replace(temporary, path)
+    os.fsync(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
+
+
+def _parse_instructions(entries: list[Any]) -> Instructions:
+    # Rules that were changed while supervisord was down have not been reloaded under any process.
+    return replace(instructions_from_json(entries[0]), rules_digest="")
+
+
+def _parse_names(entries: list[Any]) -> frozenset[str]:
+    return frozenset(map(str, entries))
+
+
+def _parse_runs(entries: list[Any]) -> list[ProgramReport]:
+    reports = []
+    for entry in entries:
+        run = replace(run_from_json(entry["run"]), is_alive=False)
+        namespec = str(entry["namespec"])
+        group, name = namespec.split(":")
+        if run.phase in ACTIVE_PHASES or not group or not name:
+            raise ValueError(f"the entry for {namespec} is not an ended run")
+        reports.append(ProgramReport(namespec, 0, run))
+    return reports

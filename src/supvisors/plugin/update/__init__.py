@@ -1,0 +1,1 @@
+"""This host's part of `cluster update`: loads changed definitions, checks them and reverts them."""
