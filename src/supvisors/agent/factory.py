@@ -263,7 +263,6 @@ def _core_options(settings: Settings, hello: HelloFrame) -> CoreOptions:
         consoles=settings.consoles,
         labels=settings.labels,
         core=settings.core,
-        lacks_guard=not hello.has_fence_guard,
         digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
     )
 

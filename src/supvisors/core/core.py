@@ -152,7 +152,6 @@ class CoreOptions:
         consoles: the members from which operators may control the cluster.
         labels: the tags of this host, by which rules can select it.
         core: the directors of a mesh that vote and may become master; empty for all directors.
-        lacks_guard: see `Heartbeat`.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -167,7 +166,6 @@ class CoreOptions:
     digests_without_directors: Digests | None = None
     labels: tuple[str, ...] = ()
     core: Sequence[str] = ()
-    lacks_guard: bool = False
 
 
 NO_DIGESTS: Final = Digests()
@@ -213,7 +211,6 @@ class Core:
             self._outbox,
             self._clock,
             options.labels,
-            options.lacks_guard,
         )
         coordinator = Coordinator(
             shared,

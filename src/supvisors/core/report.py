@@ -85,7 +85,6 @@ class SelfReport:
         self._roster = coordinator.roster
         self._endpoint = endpoint
         self._labels = shared.labels
-        self._lacks_guard = shared.lacks_guard
         self._losses = coordinator.losses
         self._detector = coordinator.detector
         self._tap = tap
@@ -159,7 +158,6 @@ class SelfReport:
             is_starting=self._coordinator.is_starting,
             removed=self._coordinator.enrolment.notified if leads else (),
             permit_s=self._orchestrator.permit_s,
-            lacks_guard=self._lacks_guard,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,

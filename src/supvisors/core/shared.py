@@ -23,8 +23,6 @@ class Shared:
     clock: Clock
     #: The option `labels` of this host.
     labels: tuple[str, ...] = ()
-    #: See `Heartbeat`.
-    lacks_guard: bool = False
 
     @property
     def reports(self) -> Reports:

@@ -17,7 +17,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
-from supvisors.domain.runs import COMMAND_TIMEOUT_S, CheckOutcome, RunCommand
+from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, CheckOutcome, RunCommand
 from supvisors.plugin.config.config_hook import (
     allows_root,
     check_command,
@@ -74,7 +74,7 @@ class SupervisorActions:
             "restart_unhealthy": self._restart_unhealthy,
             "restart": self._restart,
             "shutdown": self._shutdown,
-            "witness": self._handle_probe_request,
+            "answer_probes": self._handle_probe_request,
             "reread": lambda: json.dumps(update.reread()),
             "update": lambda **step: json.dumps(update.perform(**step)),
             "progress": lambda: json.dumps(update.progress()),
@@ -116,7 +116,9 @@ class SupervisorActions:
         self._soon()
         return done if result is None else {**done, "result": result}
 
-    def _start(self, namespec: str, extra_args: str = "", cause: Any = "", run: Any = None) -> None:
+    def _start(
+        self, namespec: str, extra_args: str = "", cause: Any = BY_NOTHING, run: Any = None
+    ) -> None:
         command = None if run is None else command_from_json(run)
         cause = cause_from_json(cause)
         hooks = self._target(namespec, command)
@@ -131,7 +133,7 @@ class SupervisorActions:
             error.text = without_command_line(error.text, hooks.process.config.command)
             raise
 
-    def _stop(self, namespec: str, cause: Any = "", run: Any = None) -> None:
+    def _stop(self, namespec: str, cause: Any = BY_NOTHING, run: Any = None) -> None:
         command = None if run is None else command_from_json(run)
         cause = cause_from_json(cause)
         hooks = self._target(namespec, command)

@@ -247,9 +247,7 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
         else:
             run = change.pop("run", None)
             change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
-            # Version 2.0 wrote only the cause of a stop, as the value of `stopping`.
-            change["cause"] = cause_from_json(change.get("cause") or change.get("stopping") or "")
-            change["stopping"] = bool(change.get("stopping"))
+            change["cause"] = cause_from_json(change["cause"])
             running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
     # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
     entries = sorted(running.values(), key=lambda entry: not entry.is_tied)

@@ -27,12 +27,11 @@ CURSOR_NAME: Final = "cursor"
 CURSOR_FORMAT: Final = struct.Struct("16sQ")
 #: The agent's control socket, and the file in which the HTTP server writes its PID and the reason
 #: for rejecting its configuration.
-CONTROL_SOCKET_NAME: Final = "desk.sock"
-CONFIG_ERROR_NAME: Final = "refusal"
+CONTROL_SOCKET_NAME: Final = "control.sock"
+CONFIG_ERROR_NAME: Final = "config_error"
 #: The environment variables with the path of the control socket and the HTTP server's options.
-#: These names must stay, because after an upgrade the old plugin starts the new HTTP server.
-CONTROL_SOCKET_VARIABLE: Final = "SUPVISORS_DESK"
-HTTP_VARIABLE: Final = "SUPVISORS_DOOR"
+CONTROL_SOCKET_VARIABLE: Final = "SUPVISORS_CONTROL_SOCKET"
+HTTP_VARIABLE: Final = "SUPVISORS_HTTP_OPTIONS"
 
 _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 

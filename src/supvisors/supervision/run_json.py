@@ -57,12 +57,7 @@ def run_from_json(content: Any) -> Run:
 
 
 def cause_from_json(content: Any) -> ProcessCause:
-    """Parse the cause of a start or stop; raise ValueError if it is invalid.
-
-    A plugin of version 2.0 passes on the agent's causes unchanged, but its own are only a text.
-    """
-    if isinstance(content, str):
-        return ProcessCause(text=content)
+    """Parse the cause of a start or stop; raise ValueError if it is invalid."""
     if not isinstance(content, list | tuple) or [*map(type, content[1:])] != [str, str, str]:
         raise ValueError("a cause must be an array of four strings")
     return ProcessCause(CauseCode(content[0]), *content[1:])

@@ -41,7 +41,8 @@ def main() -> int:
     if not control_socket_path or not options:
         log.write(
             "critical",
-            "the HTTP server must be started by supervisord. Hint: set http_port in [supvisors]",
+            "the HTTP server must be started by a supervisord with the same version of Supvisors. "
+            "Hint: set http_port in [supvisors], or restart supervisord to complete an upgrade",
         )
         return 1
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):

@@ -67,25 +67,6 @@ def test_resumed_supervisord_reports_no_crash_or_conflict_for_a_moved_service(
     assert "CONCILIATION" not in scenario.hosts.supvisors_states("alpha")
 
 
-def test_service_is_not_replaced_while_an_old_plugin_may_respawn_it(scenario: Scenario) -> None:
-    programs = (Program(name, "gamma,beta", autorestart=True) for name in (WEB, MAILER))
-    scenario.start(*programs, plugin="old_plugin")
-    assert scenario.wait_running(WEB) == scenario.wait_running(MAILER) == "gamma"
-    log = Path(scenario.supervisor("gamma").getProcessInfo(WEB)["stdout_logfile"])
-    log.unlink()
-    os.mkfifo(log)
-    try:
-        scenario.crash(WEB)
-        scenario.wait(lambda: "not respond" in str(scenario.hosts.status("alpha")), "the stall")
-        scenario.crash(MAILER)
-        scenario.wait(lambda: scenario.running_on(MAILER) == ["beta"], "the mailer moves")
-    finally:
-        reader = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
-    with open(reader, "rb"):
-        assert scenario.wait_running(WEB) == "gamma"
-    assert scenario.starts(WEB) == scenario.starts(MAILER) == 2
-
-
 def test_starts_and_stops_complete_on_a_member_with_a_frozen_supervisord(
     scenario: Scenario,
 ) -> None:

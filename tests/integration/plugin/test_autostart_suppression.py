@@ -108,7 +108,7 @@ def test_autostart_skips_stopped_programs_when_their_group_is_added(
 
 def test_a_manual_start_overrides_a_stop_but_not_a_disable(host: LiveHost, held: Probe) -> None:
     wait_others(held, 1)
-    assert "is disabled" in held.do("start", namespec="band:disabled", cause="operator")[1]
+    assert "is disabled" in held.do("start", namespec="band:disabled")[1]
     host.ctl("start", "band:stopped")  # reports a spawn error if the program has already exited
     assert held.inputs.wait("ProcessChanged", name="stopped", state=STARTING)["cause"] == BY_COMMAND
     again = held.inputs.wait("ProcessChanged", 2, name="stopped", state=STARTING)

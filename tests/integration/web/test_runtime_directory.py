@@ -90,7 +90,7 @@ def test_agent_started_after_a_cleanup_repeats_no_event(host: Host) -> None:
 
 
 def test_status_check_reports_sockets_until_they_can_be_recreated(host: Host) -> None:
-    sockets = [directory_of(host) / name for name in ("tap.sock", "desk.sock")]
+    sockets = [directory_of(host) / name for name in ("tap.sock", "control.sock")]
     texts = ["cannot create the agent's socket", "cannot create the control socket"]
 
     def block(path: Path) -> bool:

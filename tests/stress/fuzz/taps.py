@@ -31,7 +31,13 @@ LINES: Final[tuple[dict[str, Any], ...]] = (
     {"type": "refused", "text": "no"},
     {"type": "waits", "text": "not yet"},
     {"type": "disabled", "names": ["shop:web"]},
-    {"do": "start", "id": 1, "namespec": "shop:web", "extra_args": "-v", "cause": "x"},
+    {
+        "do": "start",
+        "id": 1,
+        "namespec": "shop:web",
+        "extra_args": "-v",
+        "cause": ["operator", "x", "", ""],
+    },
     {"type": "answer", "id": 1, "fault": "FAILED", "text": "no\u001b"},
     {"type": "answer", "id": 1, "result": {"a": [1, None, 1.5, 2**40, "x"]}},
 )

@@ -88,8 +88,8 @@ class SyntheticAgent:
         http_server = running(
             [sys.executable, "-m", "supvisors.web"],
             self.directory / "http.log",
-            SUPVISORS_DESK=str(self.directory / "desk"),
-            SUPVISORS_DOOR=zlib.compress(json.dumps({"supvisors": section}).encode()).hex(),
+            SUPVISORS_CONTROL_SOCKET=str(self.directory / "desk"),
+            SUPVISORS_HTTP_OPTIONS=zlib.compress(json.dumps({"supvisors": section}).encode()).hex(),
         )
         self.http_server_pid = self._http_server.enter_context(http_server)
         self.caller.wait_ready()

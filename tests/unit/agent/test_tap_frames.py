@@ -52,7 +52,7 @@ RUNNING = {
     "pid": 7,
     "event_ns": 9,
     "exit": EXIT,
-    "cause": "a rule",
+    "cause": ProcessCause(text="a rule"),
     "restarts": 2,
     "again": False,
     "timing": [5, 6, 7],
@@ -92,14 +92,13 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
         "file": "a.conf",
         "options": {"event_port": "60002"},
         "problems": {},
-        "roll": "a.pid.programs",
+        "pid_table_path": "a.pid.programs",
         "instance": "{}",
-        "witness": "5e",
+        "probe_secret": "5e",
         "conf": "supervisord.conf",
         "plugin": "0.1.0",
         "supervisor": "4.3.0",
         "python": "3.11.2",
-        "has_fence_guard": True,
         "classic": {
             "plugin_file": "b.conf",
             "plugin_options": ("event_port",),
@@ -125,10 +124,10 @@ def event(**changed: Any) -> dict[str, Any]:
         "expected": True,
         "pid": 7,
         "exit": None,
-        "cause": "a rule",
+        "cause": ProcessCause(text="a rule"),
         "restarts": 2,
         "again": False,
-        "was": [10, True, 7, 9, None, "a request", 1, True],
+        "was": [10, True, 7, 9, None, ProcessCause(text="a request"), 1, True],
     }
     return {**content, **changed}
 
@@ -285,7 +284,7 @@ class World:
                 "pid": 0,
                 "event_ns": 0,
                 "exit": None,
-                "cause": "",
+                "cause": ProcessCause(),
                 "restarts": 0,
                 "timing": [len(name), len(group), self.ring.last],
             }
@@ -303,7 +302,7 @@ class World:
             pid=pid,
             event_ns=1000 + self.ring.last,
             exit=exit_facts or fields["exit"],
-            cause=f"cause {self.ring.last}",
+            cause=ProcessCause(text=f"cause {self.ring.last}"),
             restarts=pid,
             again=pid == 2,  # 2 is one of the generated pids
         )

@@ -134,6 +134,16 @@ async def test_version_mismatch_is_rejected_with_a_hint(path: str) -> None:
         assert await (await served).ended(), "and nothing stays open"
 
 
+@async_test
+async def test_plugin_that_closes_the_connection_unanswered_gives_a_hint(path: str) -> None:
+    """The plugin of 3.0.0b1 does this if its supervisord starts an upgraded agent."""
+    async with tap_and_agent(path) as (tap, agent):
+        opening = asyncio.ensure_future(agent.link.open())
+        (await tap.opened["stream"].get()).disconnect()
+        with pytest.raises(TapError, match="another version of Supvisors, restart supervisord"):
+            await opening
+
+
 # --- list and records ----------------------------------------------------------------------
 
 

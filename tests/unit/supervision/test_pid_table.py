@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import pickle
 import signal
@@ -15,7 +14,6 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.domain.runs import CauseCode, ProcessCause
 from supvisors.supervision import pid_table
 from supvisors.supervision.pid_table import (
     PidEntry,
@@ -86,26 +84,6 @@ def test_no_survivors_while_the_writer_is_alive(tmp_path: Path, begin: Begin) ->
     ours.close()
     os.unlink(ours.path)
     assert survivors(ours.path) == ()
-
-
-@pytest.mark.parametrize(
-    ("stopping", "cause"),
-    [
-        ("", ProcessCause()),
-        ("a command", ProcessCause(text="a command")),
-        (["operator", "a drain", "", ""], ProcessCause(CauseCode.OPERATOR, "a drain")),
-    ],
-)
-def test_entry_of_version_2_is_read_with_the_cause_of_its_stop(
-    tmp_path: Path, stopping: object, cause: ProcessCause
-) -> None:
-    path = tmp_path / "table"
-    write_and_exit(path)
-    old = {"group": "g", "name": "n", "pid": os.getpid(), "started": start_time(os.getpid())}
-    with path.open("a") as file:
-        print(json.dumps(old | {"stopping": stopping}), file=file)
-    (found,) = survivors(str(path))
-    assert (found.stopping, found.cause) == (bool(stopping), cause)
 
 
 def test_reused_pid_is_not_a_survivor(tmp_path: Path, begin: Begin) -> None:

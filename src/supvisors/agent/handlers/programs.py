@@ -109,8 +109,6 @@ def signal_programs(
         if not errors:
             return {"changed": True, "message": text, "notes": []}
         hint = f"see 'supvisors status', then run 'supvisors signal {known} {name} --host HOST'"
-        if any(error.fault == "UNKNOWN_METHOD" for error in errors.values()):
-            hint = "restart supervisord there to upgrade its plugin, or use 'supervisorctl signal'"
         failed = listed([f"{copy} ({error.text})" for copy, error in errors.items()])
         raise CommandRejectedError("FAILED", f"{text}; failed for {failed}. Hint: {hint}")
 

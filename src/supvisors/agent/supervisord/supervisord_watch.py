@@ -169,15 +169,13 @@ class SupervisordWatch:
             for each in tree.family(supervisord_pid)
             if each.parent == supervisord_pid and each.state != "Z"
         )
-        # An older plugin does not check for stops before a fork, which may be its next step.
-        may_spawn = has_new_child or not self._hello.has_fence_guard
         services = self._services()
         snapshot = self._core.peer_list(self._address)
         for info in snapshot.processes if snapshot is not None else ():
             name = info.namespec
             run = self._core.local_run(name)
             stat = read_stat(info.pid)
-            if name not in entries and (stat.state != "Z" if stat else may_spawn):
+            if name not in entries and (stat.state != "Z" if stat else has_new_child):
                 continue  # it may have a process that the PID table lacks
             if name in delivered:
                 self._stop_processes(info, entries.get(name), tree)

@@ -36,7 +36,7 @@ from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport
 from supvisors.domain.sections import GroupSections
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
-TAP_VERSION = 4
+TAP_VERSION = 5
 
 
 class ExitFrame(msgspec.Struct):
@@ -48,10 +48,8 @@ class ExitFrame(msgspec.Struct):
     spawn_error: str = ""
 
 
-#: A plugin of version 2.0, which runs until its supervisord restarts, has only texts of its own.
-CauseFrame = ProcessCause | str
 #: A process before an event: state, expected, pid, timestamp, exit, cause, restarts, again.
-Was = tuple[int, bool, int, int, ExitFrame | None, CauseFrame, int, bool]
+Was = tuple[int, bool, int, int, ExitFrame | None, ProcessCause, int, bool]
 
 
 class ProcessFrame(msgspec.Struct):
@@ -64,7 +62,7 @@ class ProcessFrame(msgspec.Struct):
     pid: int
     event_ns: int
     exit: ExitFrame | None
-    cause: CauseFrame
+    cause: ProcessCause
     restarts: int
     again: bool
     timing: tuple[int, int, int]
@@ -86,7 +84,6 @@ class HelloFrame(msgspec.Struct, tag="hello"):
         conf: the path of supervisord's main configuration file.
         plugin, supervisor, python: the versions that supervisord is running.
         classic: the facts on which the options of classic Supvisors depend.
-        has_fence_guard: it starts self-fenced programs under a guard, unlike version 2.0.
     """
 
     v: int
@@ -96,15 +93,14 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     file: str
     options: dict[str, str]
     problems: dict[str, str]
-    pid_table_path: str = msgspec.field(default="", name="roll")
+    pid_table_path: str = ""
     instance: str = ""
-    probe_secret: str = msgspec.field(default="", name="witness")
+    probe_secret: str = ""
     conf: str = ""
     plugin: str = ""
     supervisor: str = ""
     python: str = ""
     classic: ClassicContext = NO_CONTEXT
-    has_fence_guard: bool = False
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):
@@ -146,7 +142,7 @@ class EventFrame(msgspec.Struct, tag="event"):
     expected: bool
     pid: int
     exit: ExitFrame | None
-    cause: CauseFrame
+    cause: ProcessCause
     restarts: int
     again: bool
     was: Was
@@ -381,8 +377,8 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
     )
 
 
-def _cause(frame: CauseFrame) -> ProcessCause:
-    code, text, details, previous = ProcessCause(text=frame) if isinstance(frame, str) else frame
+def _cause(cause: ProcessCause) -> ProcessCause:
+    code, text, details, previous = cause
     return ProcessCause(code, text[:TEXT_LENGTH_MAX], details[:TEXT_LENGTH_MAX], previous)
 
 

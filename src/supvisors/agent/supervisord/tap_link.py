@@ -175,7 +175,11 @@ class TapLink:
             self._disconnect()
             if not self._hello.cancel():
                 self._hello.exception()  # mark it as retrieved, so that asyncio does not log it
-            raise TapError(f"no response from supervisord at {self._path} ({error!r})") from error
+            # A plugin with another protocol version closes the connection without a response.
+            raise TapError(
+                f"no response from supervisord at {self._path} ({error!r}). Hint: if you have "
+                "installed another version of Supvisors, restart supervisord"
+            ) from error
         if hello.v != TAP_VERSION:
             self._disconnect()
             raise TapError(

@@ -50,7 +50,6 @@ class Hosts:
         self._desired = desired
         self._probe_secret = probe_secret
         self._own_labels = shared.labels
-        self._lacks_guard = shared.lacks_guard
         self._unfollowed_since_s: dict[str, float] = {}
         self._orphaned_since_s: dict[str, float] = {}
         self._reporting = NO_ADDRESSES
@@ -168,9 +167,7 @@ class Hosts:
         return address.heartbeat is not None and address.heartbeat.vote == epoch
 
     def _has_guard(self, address: Address) -> bool:
-        if address is self._addresses.local:
-            return not self._lacks_guard
-        return address.heartbeat is not None and not address.heartbeat.lacks_guard
+        return address is self._addresses.local or address.heartbeat is not None
 
     def _cut_from(self, address: Address) -> str:
         """Return the master's name if only its link to a running host is broken, otherwise ''."""

@@ -261,7 +261,6 @@ class Heartbeat:
         machine: the supervisord that it serves, and where that runs.
         labels: its option `labels`.
         is_rejected: a director that it cannot reach reports that it was removed from the cluster.
-        lacks_guard: its supervisord still runs a plugin that starts no fence guards.
         stall: why its supervisord does not respond, or '' if it does.
         ended: runs that have ended, each with its host; see `ingest/ended_runs.py`.
     """
@@ -304,7 +303,6 @@ class Heartbeat:
     removed: tuple[Name, ...] = ()
     labels: Labels = ()
     is_rejected: bool = False
-    lacks_guard: bool = False
     stall: str = ""
     ended: tuple[tuple[Name, ProgramReport], ...] = ()
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 
 #: The version of the protocol between plugin and agent. Both come from the same installation, so a
 #: mismatch means that an upgrade is in progress. The agent then reports it and is restarted.
-TAP_VERSION = 4
+TAP_VERSION = 5
 
 #: The number of records kept for a slow, disconnected or restarted agent: about 10 MiB at most.
 RING_RECORDS = 20_000

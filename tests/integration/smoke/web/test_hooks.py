@@ -25,7 +25,7 @@ def test_a_crash_sends_one_signed_message_despite_another_invalid_hook(fresh: Ho
     conf = fresh.supervisord.conf
     (directory / "secret").write_text("sesame\n")
     (directory / "secret").chmod(0o600)
-    script = "sh -c 'cat > body; echo $SUPVISORS_STATE $SUPVISORS_DESK > state.txt'"
+    script = "sh -c 'cat > body; echo $SUPVISORS_STATE $SUPVISORS_CONTROL_SOCKET > state.txt'"
     with receiving() as server:
         url = server.url.replace("//", "//ann:pw@")
         fresh.write(

@@ -63,19 +63,14 @@ def test_only_the_newest_round_of_confirmations_is_retried() -> None:
     assert 1 <= len(set(requests(cluster))) <= 2
 
 
-@pytest.mark.parametrize(("lacks_guard", "wait_s"), [(False, 12), (True, (9 + 10) * 4 / 3)])
-def test_stopwaitsecs_counts_only_on_a_host_without_a_guard_even_for_a_pending_run(
-    lacks_guard: bool, wait_s: float
-) -> None:
+def test_stopwaitsecs_does_not_lengthen_the_wait_even_for_a_pending_run() -> None:
     cluster = ManagedCluster({WEB: RULE})
-    beta = cluster.peers["beta"]
-    beta.heartbeat = replace(beta.heartbeat, lacks_guard=lacks_guard)
     cluster.seconds(1)
     cluster.ask_master("start_process", WEB)
     assignment = cluster.core.table.get(slot_key(WEB))
     assert isinstance(assignment, Assignment)
     assert assignment.run.address == "beta"
-    assert assignment.run.fence_wait_s == pytest.approx(wait_s)
+    assert assignment.run.fence_wait_s == pytest.approx(12)
 
 
 def test_plan_shows_that_a_failover_waits_for_self_fencing() -> None:
