@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
-from supvisors.core.reconciler import moves
+from supvisors.core.reconciler import move_history, moves
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.supervision.runs import health, tracker
@@ -346,7 +346,7 @@ PATCHES: Final = {
     "distrusts-a-standby-for-too-long": (
         "no-harm/interrupted",
         SCENARIOS["side-program-fails-a-while-after-a-failover"],
-        (moves, "TRIAL_S", 500),
+        (move_history, "PROVEN_AFTER_S", 500),
     ),
     "never-gives-up-a-sick-host": (
         "availability/down",

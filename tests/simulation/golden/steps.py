@@ -20,9 +20,9 @@ from supvisors.core.reconciler.model import (
     Application,
     Cluster,
     HostState,
-    Outcome,
     Result,
     Slot,
+    SlotOutcome,
     Status,
 )
 from supvisors.core.reconciler.reconcile import reconcile
@@ -77,7 +77,7 @@ def recount(cluster: Cluster, before: list[Slot], after: list[Slot]) -> Cluster:
     return replace(cluster, hosts=hosts, pending=pending)
 
 
-def _apply_outcome(cluster: Cluster, outcome: Outcome) -> Slot:
+def _apply_outcome(cluster: Cluster, outcome: SlotOutcome) -> Slot:
     slot = outcome.slot
     reports = dict(slot.reports)
     for name, report in slot.reports.items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
-from supvisors.core.reconciler.model import Outcome
+from supvisors.core.reconciler.model import SlotOutcome
 from tests.support.sim.host import Agent
 from tests.support.sim.invariant import InvariantError
 
@@ -36,7 +36,7 @@ def check_equivalence(agent: Agent) -> None:
             raise InvariantError("the incremental result equals a full evaluation", detail)
 
 
-def _summary(outcome: Outcome) -> tuple[str, str, str, str, tuple[str, ...]]:
+def _summary(outcome: SlotOutcome) -> tuple[str, str, str, str, tuple[str, ...]]:
     slot = outcome.slot
     actions = tuple(command.action for command in outcome.commands)
     return (

@@ -14,7 +14,7 @@ from itertools import zip_longest
 from supvisors.core import ClusterView
 from supvisors.core.protocol.messages import Vote
 from supvisors.core.reconciler.model import Reason, Slot, State
-from supvisors.core.reconciler.observe import is_stopped_by_operator
+from supvisors.core.reconciler.runs import is_stopped_by_operator
 from supvisors.core.view import HELD, ProcessExplanation
 from supvisors.domain.model import (
     FAILED_HEALTH,

@@ -20,10 +20,10 @@ from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     Application,
     Cluster,
-    Outcome,
     Reason,
     Result,
     Slot,
+    SlotOutcome,
     State,
     Status,
 )
@@ -76,8 +76,8 @@ def is_due(cluster: Cluster, slot: Slot, start: Cause) -> bool:
 
 
 def _reconcile_job(
-    cluster: Cluster, application: Application, slot: Slot, services: Sequence[Outcome]
-) -> Outcome:
+    cluster: Cluster, application: Application, slot: Slot, services: Sequence[SlotOutcome]
+) -> SlotOutcome:
     desired = slot.desired
     rule = ApplicationRule(starting_strategy=application.rule.starting_strategy)
     alone = Application(ApplicationRecord(application.record.name), rule, (), is_managed=False)
@@ -98,7 +98,7 @@ def _reconcile_job(
     if status is None:
         (outcome,) = reconcile(cluster, replace(alone, slots=(slot,))).outcomes
     else:
-        outcome = Outcome(slot, status, status)
+        outcome = SlotOutcome(slot, status, status)
     return replace(outcome, slot=replace(outcome.slot, desired=desired))
 
 
@@ -112,7 +112,7 @@ def _requests(desired: DesiredState, scheduled: Cause) -> DesiredState:
     return replace(requests, start=max(start, scheduled), stop=NO_CAUSE)
 
 
-def _is_on_its_way(service: Outcome) -> bool:
+def _is_on_its_way(service: SlotOutcome) -> bool:
     """Return whether a program of a colocated application is starting, as after a failover."""
     is_starting = service.status.state in IN_PROGRESS and not service.status.is_ending
     return service.slot.home is not None and is_starting

@@ -38,17 +38,17 @@ from supvisors.core.reconciler.model import (
     UNSETTLED,
     Application,
     HostState,
-    Outcome,
     Reason,
     Result,
     Slot,
+    SlotOutcome,
     State,
     Status,
 )
 from supvisors.core.reconciler.moves import EVACUATIONS
-from supvisors.core.reconciler.observe import is_same_run
 from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
 from supvisors.core.reconciler.requires import PASSES_MAX
+from supvisors.core.reconciler.runs import is_same_run
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.domain.model import ConciliationStrategy
@@ -78,7 +78,7 @@ class _Group:
         deadline_s: that of the last `Result`.
     """
 
-    outcomes: dict[Key, Outcome] = field(default_factory=dict)
+    outcomes: dict[Key, SlotOutcome] = field(default_factory=dict)
     classes: dict[Hashable, OrderedDict[Key, None]] = field(default_factory=dict)
     dirty: dict[Key, None] = field(default_factory=dict)
     sample_sizes: Mapping[Hashable, int] = field(default_factory=dict)
@@ -108,7 +108,7 @@ class ControlLoop:
         self._hosts = hosts
         self._slots = slots
         self._groups: defaultdict[str, _Group] = defaultdict(_Group)
-        self._programs: dict[str, dict[str, Outcome]] = {}
+        self._programs: dict[str, dict[str, SlotOutcome]] = {}
         self._queue: list[tuple[_Activity, str]] = []
         self._is_queue_sorted = True
         self._deadlines: list[tuple[float, Key]] = []
@@ -130,39 +130,39 @@ class ControlLoop:
         #: The colocated applications whose status can change with the loading of any host.
         self._unplaced: dict[str, None] = {}
         self._endings: list[Cause] = []
-        self._changed: dict[Key, Outcome] = {}
+        self._changed: dict[Key, SlotOutcome] = {}
         self.may_act = False
         self.requirements = RequirementTracker(shared, slots, self.of_application)
 
     # --- the result ------------------------------------------------------------------------
 
-    def get(self, key: Key) -> Outcome | None:
+    def get(self, key: Key) -> SlotOutcome | None:
         """Return the cached `reconcile()` result for a program or replica, or None."""
         return self._programs.get(key[1], {}).get(key[2])
 
-    def of_program(self, namespec: str) -> Mapping[str, Outcome]:
+    def of_program(self, namespec: str) -> Mapping[str, SlotOutcome]:
         """Return the cached `reconcile()` results for a program, by the host of each replica.
 
         A single-instance program has the key ''.
         """
         return self._programs.get(namespec, {})
 
-    def of_application(self, name: str) -> Iterator[Outcome]:
+    def of_application(self, name: str) -> Iterator[SlotOutcome]:
         """Yield the cached `reconcile()` result for each program and replica of an application."""
         if name in self._groups:
             yield from self._groups[name].outcomes.values()
 
-    def of_host(self, name: str) -> Iterator[Outcome]:
+    def of_host(self, name: str) -> Iterator[SlotOutcome]:
         """Yield the cached results for the programs that run, or last ran, on a host."""
         return filter(None, map(self.get, self._on_host.get(name, ())))
 
-    def samples(self, name: str) -> Iterator[Outcome]:
+    def samples(self, name: str) -> Iterator[SlotOutcome]:
         """Yield one cached result for each group of equivalent programs in an application."""
         if name in self._groups:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
 
-    def describe(self, *namespecs: str) -> list[Outcome]:
+    def describe(self, *namespecs: str) -> list[SlotOutcome]:
         """Run `reconcile()` for programs of one application, and return the results uncached.
 
         Unlike the cached results, these always name the program that each is currently waiting for.
@@ -328,7 +328,7 @@ class ControlLoop:
 
     # --- evaluation ------------------------------------------------------------------------
 
-    def advance(self, conciliation: ConciliationStrategy | None = None) -> list[Outcome]:
+    def advance(self, conciliation: ConciliationStrategy | None = None) -> list[SlotOutcome]:
         """Re-evaluate marked and timed-out programs; return the changed and removed outcomes.
 
         Args:
@@ -394,7 +394,7 @@ class ControlLoop:
         for key in keys if name in self.requirements.index.applications else ():
             self._update_standing(key, self.get(key))
 
-    def _update_standing(self, key: Key, outcome: Outcome | None) -> bool:
+    def _update_standing(self, key: Key, outcome: SlotOutcome | None) -> bool:
         """Pass on the outcome of a required slot; return whether an entry has changed."""
         dependents = self.requirements.update(key, outcome)
         for each in dependents or ():
@@ -535,7 +535,7 @@ class ControlLoop:
             slot = replace(slot, occupants=previous.slot.occupants)
         return self.requirements.index.complete(slot) if slot.rule.requires else slot
 
-    def _store(self, group: _Group, key: Key, outcome: Outcome | None) -> bool:
+    def _store(self, group: _Group, key: Key, outcome: SlotOutcome | None) -> bool:
         """Cache or remove a program's result; return whether its equivalence class changed."""
         previous = group.outcomes.get(key)
         if outcome == previous:
@@ -568,7 +568,7 @@ class ControlLoop:
             group.classes.setdefault(after, OrderedDict())[key] = None
         return True
 
-    def _index(self, key: Key, previous: Outcome | None, outcome: Outcome | None) -> None:
+    def _index(self, key: Key, previous: SlotOutcome | None, outcome: SlotOutcome | None) -> None:
         self.requirements.track_dependent(key, previous, outcome)
         if previous is not None:
             self._placed_by_load[previous.slot.rule.expected_loading].discard(key)
@@ -594,7 +594,9 @@ class ControlLoop:
         for name in sorted({*reserving, *(run.address for run in (*before, *after))}):
             self.update_load(name)
 
-    def _update_reservation(self, previous: Outcome | None, outcome: Outcome | None) -> list[str]:
+    def _update_reservation(
+        self, previous: SlotOutcome | None, outcome: SlotOutcome | None
+    ) -> list[str]:
         """Replace the loading that is reserved for a program, and return the hosts concerned."""
         names = []
         if previous is not None and (name := previous.slot.reserved_on):
@@ -687,17 +689,17 @@ _BY_ROOM: Final = (
 )
 
 
-def _limit_of(throttled: Outcome) -> tuple[int, str]:
+def _limit_of(throttled: SlotOutcome) -> tuple[int, str]:
     """Return the reserve of a start that is queued, and the host that is busy or ''."""
     return pending_reserve(throttled.slot, throttled.status.cause), throttled.status.subject
 
 
-def _is_dequeued(before: Outcome, after: Outcome) -> bool:
+def _is_dequeued(before: SlotOutcome, after: SlotOutcome) -> bool:
     """Return whether a queued start has begun. The room decides how many more are sampled."""
     return before.status.reason is Reason.THROTTLED and after.status.state is State.STARTING
 
 
-def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
+def _depends_on_order(group: _Group, outcomes: Sequence[SlotOutcome]) -> bool:
     """Return whether a small application must be evaluated in full, because of a new command.
 
     Each start changes the loadings for the next one. With all slots in order, programs go where a
@@ -723,23 +725,23 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
     return before.run.is_active and after.run.is_active and is_same_run(before.run, after.run)
 
 
-def _depends_on_load(outcome: Outcome) -> bool:
+def _depends_on_load(outcome: SlotOutcome) -> bool:
     status = outcome.own_status
     is_placed = status.state in (State.STARTABLE, State.OUTDATED)
     has_failed = outcome.slot.run is not None and outcome.slot.run.failures >= HOST_FAILURES_MAX
     return is_placed or has_failed or status.reason in _BY_ROOM or status.reason in _KEPT_RUNNING
 
 
-def _may_need_room(outcome: Outcome) -> bool:
+def _may_need_room(outcome: SlotOutcome) -> bool:
     return outcome.own_status.state is State.WAITING or _depends_on_load(outcome)
 
 
-def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:
+def _runs(outcome: SlotOutcome | None) -> tuple[RunRecord, ...]:
     assignment = outcome.slot.assignment if outcome is not None else None
     return (assignment.run, *assignment.others) if assignment is not None else ()
 
 
-def class_of(outcome: Outcome) -> Hashable:
+def class_of(outcome: SlotOutcome) -> Hashable:
     """Return a program's equivalence class, as a hashable key.
 
     Programs with equal keys have the same effect on the other programs of their application.

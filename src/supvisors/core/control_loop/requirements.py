@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.protocol.records import Key, slot_key
-from supvisors.core.reconciler.model import IN_PROGRESS, Outcome, Reason, State
+from supvisors.core.reconciler.model import IN_PROGRESS, Reason, SlotOutcome, State
 from supvisors.core.reconciler.requires import (
     Requirements,
     Standing,
@@ -42,7 +42,7 @@ class RequirementTracker:
     """
 
     def __init__(
-        self, shared: Shared, slots: Slots, outcomes_of: Callable[[str], Iterable[Outcome]]
+        self, shared: Shared, slots: Slots, outcomes_of: Callable[[str], Iterable[SlotOutcome]]
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
@@ -104,7 +104,9 @@ class RequirementTracker:
         self._has_liveness_news = False
         return has_news
 
-    def track_dependent(self, key: Key, previous: Outcome | None, outcome: Outcome | None) -> None:
+    def track_dependent(
+        self, key: Key, previous: SlotOutcome | None, outcome: SlotOutcome | None
+    ) -> None:
         """Record whether the new outcome of a slot depends on its entries."""
         if previous is not None and previous.slot.rule.requires:
             for entry in entries_of(key[1], previous.slot.rule):
@@ -113,7 +115,7 @@ class RequirementTracker:
             for entry in entries_of(key[1], outcome.slot.rule):
                 self._due[entry][key] = None
 
-    def update(self, key: Key, outcome: Outcome | None) -> list[Key] | None:
+    def update(self, key: Key, outcome: SlotOutcome | None) -> list[Key] | None:
         """Compute the standing of a required slot again.
 
         Return the slots that must be evaluated again, or None if no entry has changed.
@@ -125,7 +127,7 @@ class RequirementTracker:
                 self._has_liveness_news = True
         return [each for entry in changes for each in self._due[entry]] if changes else None
 
-    def _standing(self, key: Key, outcome: Outcome | None) -> Standing | None:
+    def _standing(self, key: Key, outcome: SlotOutcome | None) -> Standing | None:
         _, namespec, replica = key
         process = self._processes.find(namespec)
         address = self._addresses.get(replica)
@@ -213,7 +215,7 @@ def _is_awake(process: Process, address: Address) -> bool:
     return process.is_alive_at(address) and not is_stopping
 
 
-def _is_due(outcome: Outcome) -> bool:
+def _is_due(outcome: SlotOutcome) -> bool:
     """Return whether a slot is about to start, or to stop in order to start again."""
     status = outcome.own_status
     run = outcome.slot.run

@@ -26,10 +26,10 @@ from supvisors.core.reconciler.model import (
     Cluster,
     Host,
     HostState,
-    Outcome,
     Reason,
     Result,
     Slot,
+    SlotOutcome,
     State,
     Status,
     Unmet,
@@ -229,9 +229,9 @@ class _IdleSlots:
     """The idle slots of a large application, of which `reconcile()` gets only a sample."""
 
     def __init__(self) -> None:
-        self._heaps: dict[Hashable, list[tuple[Key, Outcome]]] = {}
+        self._heaps: dict[Hashable, list[tuple[Key, SlotOutcome]]] = {}
 
-    def add(self, outcome: Outcome) -> bool:
+    def add(self, outcome: SlotOutcome) -> bool:
         """Take a slot whose input has not changed, if it is idle; return whether it is."""
         status = outcome.status
         is_idle = status.state in (State.READY, State.OUTDATED, State.STOPPED)
@@ -242,7 +242,7 @@ class _IdleSlots:
 
     def reconcile(self, cluster: Cluster, application: Application) -> tuple[Application, Result]:
         """Return the input and the result of a call that includes all slots that may change."""
-        samples: list[tuple[Key, Outcome]] = []
+        samples: list[tuple[Key, SlotOutcome]] = []
         last = []
         for heap in filter(None, self._heaps.values()):
             # A rolling restart leaves the last of these alone. If it changes, all others may.
@@ -262,7 +262,7 @@ class _IdleSlots:
         return _with_slots(application, [each for heap in heaps.values() for each in heap])
 
 
-def _with_slots(application: Application, more: Sequence[tuple[Key, Outcome]]) -> Application:
+def _with_slots(application: Application, more: Sequence[tuple[Key, SlotOutcome]]) -> Application:
     slots = (*application.slots, *(outcome.slot for _, outcome in more))
     return replace(application, slots=tuple(sorted(slots, key=lambda slot: slot.key)))
 
@@ -286,7 +286,7 @@ class _Simulation:
             cluster, hosts=self.hosts, pending=_UNTHROTTLED, inherited_s=cluster.now_s
         )
         self._applications = {each.record.name: each for each in applications}
-        self._outcomes: dict[str, Sequence[Outcome]] = {}
+        self._outcomes: dict[str, Sequence[SlotOutcome]] = {}
         #: The applications in progress, and whether a drain is moving them.
         self._busy: dict[str, bool] = {}
         #: Those of them that are in progress for `start --all` or `stop --all`.
@@ -404,7 +404,7 @@ class _Simulation:
             if command.action != "cancel"
         ]
 
-    def _execute(self, before: Slot, outcome: Outcome) -> Slot:
+    def _execute(self, before: Slot, outcome: SlotOutcome) -> Slot:
         """Simulate the commands for one program or replica, and return it with the new reports.
 
         The loadings of its hosts are updated too.
@@ -460,7 +460,7 @@ class _Simulation:
         return hosts
 
 
-def _may_change(outcomes: Sequence[Outcome]) -> bool:
+def _may_change(outcomes: Sequence[SlotOutcome]) -> bool:
     """Return whether any program is still starting or stopping, or waits for room or `requires`."""
     return any(
         each.status.state in UNSETTLED or each.status.reason in _OBSTACLES for each in outcomes

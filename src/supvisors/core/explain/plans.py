@@ -16,8 +16,8 @@ from supvisors.core.reconciler.model import (
     RETRIES,
     UNSETTLED,
     Cluster,
-    Outcome,
     Reason,
+    SlotOutcome,
     State,
 )
 from supvisors.core.view import PlanStatus, replica_name
@@ -46,7 +46,7 @@ class _Plan:
 
     cause: Cause
     application: str
-    slots: dict[Key, Outcome] = field(default_factory=dict)
+    slots: dict[Key, SlotOutcome] = field(default_factory=dict)
     who: str = ""
     action: str = ""
     failure: str = ""
@@ -65,7 +65,7 @@ class Plans:
         #: The slots that are being retried. Their attempts form no plans.
         self._retried: set[Key] = set()
 
-    def update_slot(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
+    def update_slot(self, cluster: Cluster, outcome: SlotOutcome, *, is_ordered: bool) -> None:
         """Add a program to the plan that is starting or stopping it, or remove it when done.
 
         Args:
@@ -93,7 +93,7 @@ class Plans:
         self._plan_of[slot.key] = plan
         self._changed[plan] = None
 
-    def _log_retries(self, outcome: Outcome) -> None:
+    def _log_retries(self, outcome: SlotOutcome) -> None:
         slot = outcome.slot
         status = outcome.status
         name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
@@ -164,7 +164,7 @@ class Plans:
         return tuple(sorted(statuses, key=lambda each: each.plan_id))
 
 
-def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
+def _conclude(cluster: Cluster, plan: _Plan, outcome: SlotOutcome) -> None:
     """Record in a plan that one of its programs has failed, or that a later command overrode it."""
     status = outcome.status
     is_command = status.cause.request != "" and status.cause.request != plan.cause.request
@@ -180,7 +180,7 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
         plan.failure = f"{outcome.slot.namespec}: {texts.explain(cluster, outcome)}"
 
 
-def _action_of(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
+def _action_of(outcomes: Iterable[SlotOutcome]) -> Literal["start", "stop"]:
     return "stop" if any(each.status.state in BEING_STOPPED for each in outcomes) else "start"
 
 
@@ -219,7 +219,7 @@ def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
             yield f"{name} waits for {check}"
 
 
-def _is_active(outcome: Outcome) -> bool:
+def _is_active(outcome: SlotOutcome) -> bool:
     """Return whether a program is being started or stopped, as opposed to waiting for its turn."""
     state = outcome.status.state
     if state is State.STOPPING:

@@ -24,12 +24,12 @@ from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     RETRIES,
     Cluster,
-    Outcome,
     Reason,
     Slot,
+    SlotOutcome,
     State,
 )
-from supvisors.core.reconciler.status import is_removed
+from supvisors.core.reconciler.placement import is_removed
 from supvisors.core.rulebook import is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
@@ -86,13 +86,13 @@ class SlotViews(Protocol):
 
     def cluster(self) -> Cluster: ...
 
-    def outcomes(self, namespec: str) -> list[Outcome]: ...
+    def outcomes(self, namespec: str) -> list[SlotOutcome]: ...
 
     def irregular(self) -> set[Process]: ...
 
     def split_applications(self) -> Iterator[tuple[str, list[str]]]: ...
 
-    def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus: ...
+    def status(self, cluster: Cluster, outcome: SlotOutcome) -> SlotStatus: ...
 
 
 class ProcessDiagnosis:
@@ -298,7 +298,7 @@ class ProcessDiagnosis:
         self,
         cluster: Cluster,
         process: Process,
-        outcomes: Sequence[Outcome],
+        outcomes: Sequence[SlotOutcome],
         held: Intent | None,
         application: ApplicationStatus | None,
     ) -> Finding | None:
@@ -356,7 +356,7 @@ class ProcessDiagnosis:
             is_required = application is not None and application.major_failure
         return HealthLevel.DOWN if is_required else HealthLevel.DEGRADED
 
-    def _has_quit(self, outcome: Outcome) -> bool:
+    def _has_quit(self, outcome: SlotOutcome) -> bool:
         """Return whether a required program that is no job has exited with an expected code.
 
         Many servers do so when they are killed, and nothing restarts them. The states of the
@@ -368,7 +368,7 @@ class ProcessDiagnosis:
         has_exited = outcome.status.reason is Reason.COMPLETED
         return has_exited and is_server and not application.operational_status
 
-    def _awaited(self, process: Process, outcomes: Sequence[Outcome]) -> Outcome | None:
+    def _awaited(self, process: Process, outcomes: Sequence[SlotOutcome]) -> SlotOutcome | None:
         """Return the outcome of a process that has failed and is about to be started again.
 
         A program whose replicas have all gone with their hosts waits for those hosts instead.
@@ -386,7 +386,7 @@ class ProcessDiagnosis:
         cluster: Cluster,
         process: Process,
         application: ApplicationStatus | None,
-        outcomes: Sequence[Outcome],
+        outcomes: Sequence[SlotOutcome],
         down: Finding | None,
         down_hosts: Collection[str],
     ) -> Iterator[Finding]:
@@ -459,7 +459,7 @@ class ProcessDiagnosis:
                 cause = ProblemCause.CRASH_LOOP
                 yield _about(process, cause, "is in a crash loop", warning, reason, crashes.host)
 
-    def _is_in_progress(self, outcomes: Sequence[Outcome]) -> bool:
+    def _is_in_progress(self, outcomes: Sequence[SlotOutcome]) -> bool:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
 
     def _conflict(self, cluster: Cluster, process: Process) -> Finding:
@@ -486,7 +486,7 @@ class ProcessDiagnosis:
         return _about(process, ProblemCause.CONFLICT, f"runs on {where}", warning, reason, "", keep)
 
     def _running(
-        self, cluster: Cluster, process: Process, outcomes: Sequence[Outcome], *, is_held: bool
+        self, cluster: Cluster, process: Process, outcomes: Sequence[SlotOutcome], *, is_held: bool
     ) -> Iterator[Finding]:
         """Yield findings about a process that runs: overdue stops, misplaced or missing copies."""
         name = process.namespec
@@ -507,7 +507,7 @@ class ProcessDiagnosis:
             yield from self._missing_copies(cluster, process, outcomes)
 
     def _missing_copies(
-        self, cluster: Cluster, process: Process, outcomes: Sequence[Outcome]
+        self, cluster: Cluster, process: Process, outcomes: Sequence[SlotOutcome]
     ) -> Iterator[Finding]:
         """Yield a finding for each host on which a copy has failed, or should run and does not."""
         name = process.namespec
@@ -548,7 +548,7 @@ class ProcessDiagnosis:
             cause = ProblemCause.PROCESS_FAILED
             yield _about(process, cause, "is down", warning, reason, where, actions)
 
-    def _is_lacking(self, cluster: Cluster, outcome: Outcome) -> bool:
+    def _is_lacking(self, cluster: Cluster, outcome: SlotOutcome) -> bool:
         """Return whether a replica is missing on a host that is not drained."""
         is_missing = is_missing_replica(outcome) or self._has_quit(outcome)
         return is_missing and cluster.host(outcome.slot.replica).drain is None
@@ -562,7 +562,7 @@ class ProcessDiagnosis:
         self,
         cluster: Cluster,
         process: Process,
-        outcomes: Sequence[Outcome],
+        outcomes: Sequence[SlotOutcome],
         held: Intent | None,
         is_failing: bool,
     ) -> tuple[str, str] | None:
@@ -680,7 +680,7 @@ def _follows_crash(info: ProcessInfo, rule: ProcessRule) -> bool:
     return is_restarted and (is_abnormal or rule.readiness is not None)
 
 
-def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
+def _is_only_retrying(outcomes: Sequence[SlotOutcome]) -> bool:
     """Return whether the only processes of a program are attempts after repeated failures."""
     if live := {each.status.reason for each in outcomes if each.slot.live_runs}:
         return live == {Reason.RETRYING}
@@ -688,7 +688,7 @@ def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
     return any(each.status.reason is Reason.BACK_OFF for each in outcomes)
 
 
-def _is_repaired_after(outcome: Outcome, host: str) -> bool:
+def _is_repaired_after(outcome: SlotOutcome, host: str) -> bool:
     """Return whether a program starts again because its run on a host has failed."""
     cause = outcome.status.cause
     run = outcome.slot.run
@@ -708,7 +708,7 @@ def _keeps_failing(slot: Slot) -> Notice:
     )
 
 
-def _left_out(cluster: Cluster, process: Process, outcome: Outcome) -> Iterator[Finding]:
+def _left_out(cluster: Cluster, process: Process, outcome: SlotOutcome) -> Iterator[Finding]:
     """Yield a warning if an application runs without a program that it may still need."""
     slot = outcome.slot
     if not slot.program and (process.forced or not is_removed(cluster, slot)):
@@ -719,7 +719,7 @@ def _left_out(cluster: Cluster, process: Process, outcome: Outcome) -> Iterator[
         yield Finding(Notice("program_not_defined", title, fix, host, f"process:{name}"))
 
 
-def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
+def _misplaced(cluster: Cluster, outcome: SlotOutcome) -> Iterator[Finding]:
     """Yield a warning if a program runs on a host that its rule does not allow."""
     slot = outcome.slot
     run = slot.run
@@ -761,7 +761,9 @@ def _about(
     return Finding(warning, cause, subject, f"{name} {title}", reason, impact, (*actions,), address)
 
 
-def _lost_with(process: Process, outcomes: Sequence[Outcome], down_hosts: Collection[str]) -> str:
+def _lost_with(
+    process: Process, outcomes: Sequence[SlotOutcome], down_hosts: Collection[str]
+) -> str:
     """Return the host whose loss explains why a process runs nowhere, or ''."""
     lost = [address.name for address in sorted(process.forced) if address.name in down_hosts]
     if not lost or not (process.managed and process.rule.single):
@@ -777,7 +779,7 @@ def _lost_with(process: Process, outcomes: Sequence[Outcome], down_hosts: Collec
 
 
 def _failed_checks(
-    cluster: Cluster, process: Process, outcomes: Sequence[Outcome]
+    cluster: Cluster, process: Process, outcomes: Sequence[SlotOutcome]
 ) -> Iterator[Finding]:
     """Yield a finding for each host on which a process is LATE or UNHEALTHY."""
     name = process.namespec
@@ -810,7 +812,7 @@ def _has_crashed(info: ProcessInfo) -> bool:
     return info.state is ProcessState.EXITED and not info.expected and not info.again
 
 
-def _is_left_stopped(outcome: Outcome) -> bool:
+def _is_left_stopped(outcome: SlotOutcome) -> bool:
     """Return whether an operator has stopped a replica that is not required."""
     status = outcome.status
     is_stopped = status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)

@@ -20,8 +20,8 @@ from supvisors.core.reconciler.model import (
     RETRIES,
     UNSETTLED,
     Cluster,
-    Outcome,
     Reason,
+    SlotOutcome,
     State,
 )
 from supvisors.core.shared import Shared
@@ -52,7 +52,7 @@ class _Mark(IntEnum):
 
 
 #: The outcomes of a program's slots, by mark and then by replica. No entry is empty.
-_Marked = dict[_Mark, dict[str, Outcome]]
+_Marked = dict[_Mark, dict[str, SlotOutcome]]
 
 
 class ProgressTracker:
@@ -68,9 +68,9 @@ class ProgressTracker:
         self._incomplete: set[str] = set()
         self._fatal: set[str] = set()
         #: The failures that were shown. Without a master, a slot may only seem to fit nowhere.
-        self._failed: dict[str, dict[str, Outcome]] = {}
+        self._failed: dict[str, dict[str, SlotOutcome]] = {}
 
-    def update_slot(self, outcome: Outcome, *, is_ordered: bool) -> None:
+    def update_slot(self, outcome: SlotOutcome, *, is_ordered: bool) -> None:
         """Update a program's progress from a new outcome of `reconcile()`.
 
         Args:
@@ -86,7 +86,7 @@ class ProgressTracker:
             marked = self._programs.setdefault(slot.namespec, {})
             marked.setdefault(mark, {})[slot.replica] = outcome
 
-    def is_still_failed(self, outcome: Outcome) -> bool:
+    def is_still_failed(self, outcome: SlotOutcome) -> bool:
         """Return whether a failed slot has only a prospect of starting, without a new request.
 
         It may wait for a stop that frees some load, and the master may give that load to another.
@@ -192,7 +192,7 @@ def _any_in_service(cluster: Cluster, names: Iterable[str]) -> bool:
     return any(host.accepts_starts and host.drain is None for host in hosts)
 
 
-def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
+def _marks(outcome: SlotOutcome, is_ordered: bool) -> Iterator[_Mark]:
     status = outcome.status
     slot = outcome.slot
     if is_ordered and status.state in IN_PROGRESS:
@@ -216,7 +216,7 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
     yield from _failure_marks(outcome)
 
 
-def _failure_marks(outcome: Outcome) -> Iterator[_Mark]:
+def _failure_marks(outcome: SlotOutcome) -> Iterator[_Mark]:
     status = outcome.status
     slot = outcome.slot
     if status.state in FAILURES:
@@ -231,13 +231,13 @@ def _failure_marks(outcome: Outcome) -> Iterator[_Mark]:
         yield _Mark.FATAL
 
 
-def is_left_out(outcome: Outcome) -> bool:
+def is_left_out(outcome: SlotOutcome) -> bool:
     """Return whether an application with `failover` does without a program that its host lacks."""
     is_single = outcome.slot.rule.has_failover and not outcome.slot.replica
     return is_single and outcome.status.reason is Reason.PROGRAM_REMOVED
 
 
-def is_missing_replica(outcome: Outcome) -> bool:
+def is_missing_replica(outcome: SlotOutcome) -> bool:
     """Return whether a replica that should start with its application is down and stays down."""
     slot = outcome.slot
     status = outcome.status

@@ -10,7 +10,7 @@ from typing import Final
 
 from supvisors.core.explain import texts
 from supvisors.core.findings import Action, action
-from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, Slot, State
+from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.placement import obstacle
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent
@@ -32,7 +32,7 @@ def for_conflict(cluster: Cluster, process: Process) -> list[Action]:
 
 
 def for_failed_check(
-    cluster: Cluster, process: Process, host: str, outcomes: Sequence[Outcome]
+    cluster: Cluster, process: Process, host: str, outcomes: Sequence[SlotOutcome]
 ) -> list[Action]:
     """Return the command that restarts a process on a host, if it could start there again."""
     name = process.namespec
@@ -45,7 +45,7 @@ def for_failed_check(
 
 
 def for_copy(
-    cluster: Cluster, process: Process, host: str, outcome: Outcome | None
+    cluster: Cluster, process: Process, host: str, outcome: SlotOutcome | None
 ) -> list[Action]:
     """Return the command that starts the copy of a process on one host, if that would work."""
     name = process.namespec
@@ -64,7 +64,7 @@ def for_copy(
 
 
 def for_outage(
-    cluster: Cluster, process: Process, outcomes: Sequence[Outcome], held: Intent | None
+    cluster: Cluster, process: Process, outcomes: Sequence[SlotOutcome], held: Intent | None
 ) -> tuple[list[Action], str]:
     """Return the commands for a process that runs nowhere, and why a start would fail, or ''.
 
@@ -108,7 +108,7 @@ def _is_open(cluster: Cluster, host: str) -> bool:
     return cluster.host(host).accepts_starts and cluster.host(host).drain is None
 
 
-def _needs_start(outcome: Outcome) -> bool:
+def _needs_start(outcome: SlotOutcome) -> bool:
     """Return whether a program or replica is down and stays down until an operator starts it."""
     status = outcome.status
     is_disabled = outcome.slot.desired.is_disabled

@@ -12,21 +12,21 @@ from typing import Final
 
 from supvisors.core import rejections
 from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, CauseKind
+from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
     RETRIES,
     Cluster,
     HostState,
-    Outcome,
     Reason,
     Slot,
+    SlotOutcome,
     State,
     Status,
 )
-from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, obstacle
-from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES
+from supvisors.core.reconciler.runs import fenced_s
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.core.state.process import Process
 from supvisors.domain.model import (
@@ -388,7 +388,7 @@ def log_facts(cause: Cause, name: str = "") -> tuple[tuple[str, str | None], ...
     return ("why", describe(cause, name)), ("details", _details(cause) or None)
 
 
-def failure_code(outcome: Outcome) -> CauseCode:
+def failure_code(outcome: SlotOutcome) -> CauseCode:
     """Return the cause code of a program that Supvisors shows as FATAL."""
     status = outcome.status
     if status.reason is Reason.HOST_LOST:
@@ -412,7 +412,7 @@ def _is_event(cause: Cause) -> bool:
     return cause.kind in _EVENTS and not (cause.request and cause.kind in _COMMANDS)
 
 
-def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
+def explain(cluster: Cluster, outcome: SlotOutcome, blocker: str = "") -> str:
     """Return a phrase that explains to operators why a program is in its current state.
 
     The phrase refers to the program as "it".
@@ -471,7 +471,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     return f"{text}; {link}" if link else text
 
 
-def last_failure(outcome: Outcome) -> str:
+def last_failure(outcome: SlotOutcome) -> str:
     """Return a phrase for the latest failure of a program that has failed repeatedly."""
     slot = outcome.slot
     run = slot.run
@@ -535,7 +535,7 @@ def broken_link(cluster: Cluster, hosts: Iterable[str]) -> str:
     return ""
 
 
-def _broken_link_of(cluster: Cluster, outcome: Outcome) -> str:
+def _broken_link_of(cluster: Cluster, outcome: SlotOutcome) -> str:
     hosts = (run.address for run in outcome.slot.live_runs)
     is_awaited = outcome.status.reason is Reason.HOST_UNREACHABLE
     return broken_link(cluster, [outcome.status.subject] if is_awaited else hosts)
@@ -546,7 +546,7 @@ def _stall(cluster: Cluster, slot: Slot) -> str:
     return "".join(f"; the supervisord on {host} does not respond" for host in hosts)
 
 
-def _caveat(cluster: Cluster, outcome: Outcome) -> str:
+def _caveat(cluster: Cluster, outcome: SlotOutcome) -> str:
     """Return a clause if a program that has started has a problem, or ''."""
     if duplicates := _duplicates(outcome):
         strategy = cluster.conciliation_strategy
@@ -564,7 +564,7 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
     return f", but {shared}" if (shared := shared_machine(cluster, outcome.slot)) else ""
 
 
-def _health_restarts(outcome: Outcome) -> str:
+def _health_restarts(outcome: SlotOutcome) -> str:
     """Return a clause if health checks have restarted a started program on its host, or ''."""
     run = _started_run(outcome)
     if run is None or not run.health_restarts:
@@ -583,20 +583,20 @@ def shared_machine(cluster: Cluster, slot: Slot) -> str:
     return ""
 
 
-def _started_run(outcome: Outcome) -> Run | None:
+def _started_run(outcome: SlotOutcome) -> Run | None:
     """Return the report of a program whose start is over."""
     slot = outcome.slot
     is_started = outcome.status.state is State.READY
     return slot.reported(slot.run) if is_started and slot.run is not None else None
 
 
-def _unready_run(outcome: Outcome) -> Run | None:
+def _unready_run(outcome: SlotOutcome) -> Run | None:
     """Return the report of a program whose start is over, if its current process is not READY."""
     run = _started_run(outcome)
     return run if run and run.health not in (HealthState.NONE, HealthState.READY) else None
 
 
-def _duplicates(outcome: Outcome) -> list[str]:
+def _duplicates(outcome: SlotOutcome) -> list[str]:
     """Return the hosts of a ready program's extra copies, except copies that are being stopped."""
     runs = outcome.slot.live_runs if outcome.status.state is State.READY else []
     hosts = [run.address for run in runs if run.is_active]
@@ -613,7 +613,9 @@ def _outdated_self_fence(slot: Slot) -> str:
     )
 
 
-def hint(cluster: Cluster, outcome: Outcome, info_at: _InfoAt = lambda _name, _host: None) -> str:
+def hint(
+    cluster: Cluster, outcome: SlotOutcome, info_at: _InfoAt = lambda _name, _host: None
+) -> str:
     """Return what an operator can do about a program's status, or '' if nothing is needed.
 
     Args:
@@ -655,7 +657,7 @@ def see_errors(info: ProcessInfo, host: str) -> str:
 
 
 def _with_readable_log(
-    text: str, cluster: Cluster, outcome: Outcome, info: ProcessInfo | None
+    text: str, cluster: Cluster, outcome: SlotOutcome, info: ProcessInfo | None
 ) -> str:
     """Replace the advice to run `tail` in a hint's template if that command would fail."""
     run = outcome.slot.run
@@ -683,7 +685,7 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
     return ""
 
 
-def failed_hosts_of(outcome: Outcome) -> tuple[str, ...]:
+def failed_hosts_of(outcome: SlotOutcome) -> tuple[str, ...]:
     """Return the hosts on which the current attempt to start a program has failed."""
     assignment = outcome.slot.assignment
     if assignment is None or assignment.run.cause != outcome.status.cause:
@@ -774,7 +776,7 @@ def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:
     return slot.rule.lists(host, cluster.host(host).labels)
 
 
-def _is_excluded(cluster: Cluster, outcome: Outcome) -> bool:
+def _is_excluded(cluster: Cluster, outcome: SlotOutcome) -> bool:
     """Return whether a program is absent because its rule does not allow its last host."""
     status = outcome.status
     is_absent = status.reason is Reason.PROGRAM_REMOVED
@@ -806,12 +808,12 @@ def _texts(status: Status) -> tuple[str, str]:
     return TEXTS.get((status.state, status.reason), (names, ""))
 
 
-def _host(outcome: Outcome) -> str:
+def _host(outcome: SlotOutcome) -> str:
     run = outcome.slot.run
     return run.address if run is not None else outcome.slot.replica
 
 
-def status_details(outcome: Outcome, subject: Process | None = None) -> str:
+def status_details(outcome: SlotOutcome, subject: Process | None = None) -> str:
     """Return the option or strategy behind a program's status, or ''.
 
     Args:

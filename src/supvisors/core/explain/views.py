@@ -22,7 +22,7 @@ from supvisors.core.protocol.records import (
     Key,
     slot_key,
 )
-from supvisors.core.reconciler.homes import Unit
+from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import (
     FAILURES,
     IN_PROGRESS,
@@ -30,9 +30,9 @@ from supvisors.core.reconciler.model import (
     UNSETTLED,
     Cluster,
     HostState,
-    Outcome,
     Reason,
     Slot,
+    SlotOutcome,
     State,
 )
 from supvisors.core.shared import Shared
@@ -94,7 +94,7 @@ class Views:
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
         #: The outcomes that the plans take once the table is current.
-        self._unplanned: dict[Key, Outcome] = {}
+        self._unplanned: dict[Key, SlotOutcome] = {}
         #: The slots that are not ready, except those whose start was never requested, and those
         #: that run on a host that their rule may exclude, or that have `apart`.
         self._irregular: set[Key] = set()
@@ -107,7 +107,7 @@ class Views:
 
     # --- changes ---------------------------------------------------------------------------
 
-    def update(self, changed: Sequence[Outcome]) -> None:
+    def update(self, changed: Sequence[SlotOutcome]) -> None:
         """Update the plans and published statuses for changed or removed programs."""
         self.revision += 1
         starts = (each for each in changed if each.status.state is State.STARTING)
@@ -156,7 +156,7 @@ class Views:
         is_unknown = report is None or report.highest_run_id < run.run_id
         return is_unknown and run.is_alive and run.has_started
 
-    def _as_shown(self, outcome: Outcome) -> Outcome:
+    def _as_shown(self, outcome: SlotOutcome) -> SlotOutcome:
         """Show a slot that fits nowhere as such, if it waits only for unrelated starts.
 
         A new agent does not know that the slot was FATAL before these starts began.
@@ -232,7 +232,7 @@ class Views:
                 self._unplanned.clear()
             self._plans.log()
 
-    def _is_ordered(self, outcome: Outcome) -> bool:
+    def _is_ordered(self, outcome: SlotOutcome) -> bool:
         """Return whether a program starts or stops as part of its whole application."""
         cause = outcome.status.cause
         if cause.kind in _ORDERED:
@@ -259,7 +259,9 @@ class Views:
                     return True
         return False
 
-    def outcomes(self, namespec: str, stale: Collection[State] = (State.BLOCKED,)) -> list[Outcome]:
+    def outcomes(
+        self, namespec: str, stale: Collection[State] = (State.BLOCKED,)
+    ) -> list[SlotOutcome]:
         """Return the `reconcile()` result for a program or for each replica, sorted by host.
 
         Args:
@@ -277,7 +279,7 @@ class Views:
                 outcomes = self._control_loop.of_application(name)
                 slots = [each.slot for each in outcomes if not each.slot.rule.schedule]
                 application = self._control_loop.application(name, ())
-                if len(places := Unit(self.cluster(), application, slots).occupied()) > 1:
+                if len(places := Homes(self.cluster(), application, slots).occupied()) > 1:
                     yield name, places
 
     def plans(self) -> tuple[PlanStatus, ...]:
@@ -409,7 +411,7 @@ class Views:
             each: self.status(cluster, worst[each]) if each in worst else None for each in names
         }
 
-    def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus:
+    def status(self, cluster: Cluster, outcome: SlotOutcome) -> SlotStatus:
         """Return the state of a program or replica, with its explanation."""
         status = outcome.status
         replica = outcome.slot.replica
@@ -460,26 +462,26 @@ def _why_not(
     return texts.why_not(cluster, slot, address.name, failed_hosts)
 
 
-def _urgency(outcome: Outcome) -> tuple[bool, bool, bool, str]:
+def _urgency(outcome: SlotOutcome) -> tuple[bool, bool, bool, str]:
     """Return a sort key that is highest for a failed replica, then for an unsettled one."""
     state = outcome.status.state
     return state in FAILURES, state in UNSETTLED, state is State.READY, outcome.slot.replica
 
 
-def _local_host(outcome: Outcome) -> str:
+def _local_host(outcome: SlotOutcome) -> str:
     """Return the host to which the strategy LOCAL restricts a program that does not fit, or ''."""
     status = outcome.own_status
     return status.subject if status.reason is Reason.NO_HOST_FITS else ""
 
 
-def _is_stopped_locally(outcome: Outcome) -> bool:
+def _is_stopped_locally(outcome: SlotOutcome) -> bool:
     status = outcome.own_status
     return status.state is State.STOPPED_BY_OPERATOR or (
         status.state is State.STOPPING and status.cause.kind is CauseKind.MANUAL_STOP
     )
 
 
-def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Intent | None:
+def _intent_of(name: str, desired: DesiredState, outcome: SlotOutcome | None) -> Intent | None:
     """Return the command that applies to a program or replica, or None if only its rules do."""
     if desired.is_disabled:
         return _intent(desired.disable, name, "disabled")

@@ -33,8 +33,8 @@ from supvisors.core.protocol.records import (
     is_pattern_scope,
     slot_key,
 )
-from supvisors.core.reconciler.model import HostState, Outcome, Reason, State
-from supvisors.core.reconciler.observe import is_operator_stop
+from supvisors.core.reconciler.model import HostState, Reason, SlotOutcome, State
+from supvisors.core.reconciler.runs import is_operator_stop
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
@@ -142,7 +142,7 @@ class Backups:
             completed=tuple(filter(None, map(_completion, outcomes))),
         )
 
-    def _is_unrepeatable(self, outcome: Outcome) -> bool:
+    def _is_unrepeatable(self, outcome: SlotOutcome) -> bool:
         """Return whether restoring a program's start could rerun a job or lose its arguments."""
         slot = outcome.slot
         is_requested = slot.desired.start > RULES and not slot.desired.is_unwanted
@@ -478,7 +478,7 @@ def _was_stopped(assignment: Assignment | None, runs: Sequence[Run]) -> bool:
     return any(run.phase in _STOPPED_PHASES for run in runs if run.generation == newest)
 
 
-def _local_stop(outcome: Outcome) -> DesiredState | None:
+def _local_stop(outcome: SlotOutcome) -> DesiredState | None:
     """Return a stop record for a program that was stopped with `supervisorctl`, or None.
 
     The desired state does not contain such a stop, so a backup would otherwise lose it.
@@ -491,7 +491,7 @@ def _local_stop(outcome: Outcome) -> DesiredState | None:
     return DesiredState(slot.namespec, slot.replica, stop=stop)
 
 
-def _completion(outcome: Outcome) -> Assignment | None:
+def _completion(outcome: SlotOutcome) -> Assignment | None:
     slot = outcome.slot
     if outcome.own_status.reason is not Reason.COMPLETED or slot.run is None:
         return None

@@ -25,9 +25,15 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler.apart import Occupancy
-from supvisors.core.reconciler.homes import Unit
-from supvisors.core.reconciler.model import IN_PROGRESS, Application, Outcome, Reason, Slot, State
-from supvisors.core.reconciler.observe import is_moved_away
+from supvisors.core.reconciler.homes import Homes
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    Application,
+    Reason,
+    Slot,
+    SlotOutcome,
+    State,
+)
 from supvisors.core.reconciler.placement import (
     LOADING_MAX,
     Obstacle,
@@ -37,6 +43,7 @@ from supvisors.core.reconciler.placement import (
     strategy_of,
 )
 from supvisors.core.reconciler.requires import Standing, entries_of
+from supvisors.core.reconciler.runs import is_moved_away
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
@@ -230,7 +237,7 @@ class Requests:
         names.update(name for name in stopped if ":" not in name and not is_pattern_scope(name))
         return sorted(filter(self._slots.is_managed, names))
 
-    def _sequenced(self, name: str) -> list[Outcome]:
+    def _sequenced(self, name: str) -> list[SlotOutcome]:
         """Return the current results for an application's programs that have a start sequence.
 
         The request is rejected if none of them is enabled, and no scheduled job either.
@@ -629,7 +636,7 @@ class Requests:
             if slots and application.rule.is_colocated:
                 names = {slot.namespec for slot in slots}
                 unit = [s for s in application.slots if s.namespec in names or not s.rule.schedule]
-                slots = Unit(cluster, application, unit).for_request(names, cause)
+                slots = Homes(cluster, application, unit).for_request(names, cause)
             for slot in slots:
                 self._check_local_host(application, slot, cause)
                 self._check_home(slot, cause.address)
@@ -739,7 +746,7 @@ def _check_apart(programs: Iterable[Slot | Process]) -> None:
             raise RequestRejectedError("FAILED", text)
 
 
-def _forget_arguments(outcomes: Sequence[Outcome], cause: Cause) -> _Records:
+def _forget_arguments(outcomes: Sequence[SlotOutcome], cause: Cause) -> _Records:
     """Yield records that clear the extra arguments of programs stopped with `supervisorctl`."""
     for outcome in outcomes:
         slot = outcome.slot
@@ -775,12 +782,12 @@ def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
     return slot.namespec in scopes and not is_there
 
 
-def _is_running(outcomes: Sequence[Outcome]) -> bool:
+def _is_running(outcomes: Sequence[SlotOutcome]) -> bool:
     """Return whether an application with these sequenced programs has nothing left to start."""
     return any(each.slot.active_run for each in outcomes) and all(map(_needs_no_start, outcomes))
 
 
-def _needs_no_start(outcome: Outcome) -> bool:
+def _needs_no_start(outcome: SlotOutcome) -> bool:
     status = outcome.status
     if status.reason is Reason.COMPLETED:
         return outcome.slot.rule.completes_once

@@ -20,7 +20,7 @@ from supvisors.core.protocol.inputs import RequestId
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key, RunRecord
-from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
+from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, SlotOutcome, State
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState
 from supvisors.domain.notice import with_details
@@ -166,7 +166,7 @@ class WaitingRequests:
             problems.insert(0, f"{wait.request.names[0]} is drained, but not everything has moved")
         return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", "; ".join(problems))
 
-    def _outcomes(self, wait: _Wait) -> Iterator[Outcome]:
+    def _outcomes(self, wait: _Wait) -> Iterator[SlotOutcome]:
         """Yield the `reconcile()` outcome of each program or replica that a request concerns."""
         request = wait.request
         if request.action == "drain":
@@ -193,7 +193,7 @@ class WaitingRequests:
             for name in self._slots.processes_of(request.names[0]) if is_scale else request.names:
                 yield from self._of_program(wait, name)
 
-    def _of_all_applications(self, *, is_stop: bool) -> Iterator[Outcome]:
+    def _of_all_applications(self, *, is_stop: bool) -> Iterator[SlotOutcome]:
         for name in filter(self._slots.is_managed, self._control_loop.applications):
             sequence = self._slots.application_rule(name).start_sequence
             for outcome in self._control_loop.of_application(name):
@@ -212,7 +212,7 @@ class WaitingRequests:
                     f"as a host does. Hint: start its hosts, or add [group:{name}] to one of them"
                 )
 
-    def _of_program(self, wait: _Wait, name: str) -> Iterator[Outcome]:
+    def _of_program(self, wait: _Wait, name: str) -> Iterator[SlotOutcome]:
         is_managed = self._slots.is_managed(application_of(name))
         for replica, outcome in self._control_loop.of_program(name).items():
             desired = outcome.slot.desired
@@ -225,7 +225,7 @@ class WaitingRequests:
             if is_requested and is_meant:
                 yield outcome
 
-    def _has_arrived(self, wait: _Wait, outcomes: list[Outcome]) -> bool:
+    def _has_arrived(self, wait: _Wait, outcomes: list[SlotOutcome]) -> bool:
         """Return whether this agent has received what the master wrote for a request."""
         if wait.request.action == "drain":
             return self._desired.get("", wait.request.names[0]).timestamp >= wait.timestamp
@@ -241,7 +241,7 @@ class WaitingRequests:
         commands = (_last_written(wait.request, outcome.slot.desired) for outcome in counted)
         return any(command.timestamp >= wait.timestamp for command in commands)
 
-    def _has_settled(self, wait: _Wait, outcome: Outcome) -> bool:
+    def _has_settled(self, wait: _Wait, outcome: SlotOutcome) -> bool:
         action = wait.request.action
         slot = outcome.slot
         state = outcome.status.state
@@ -273,7 +273,7 @@ class WaitingRequests:
         host = self._slots.hosts.get(run.address)
         return host is not None and host.state in (HostState.REPORTING, HostState.LATE)
 
-    def _is_reported(self, outcome: Outcome, run: RunRecord) -> bool:
+    def _is_reported(self, outcome: SlotOutcome, run: RunRecord) -> bool:
         """Return whether the host's own report of a run has caught up with the master's table.
 
         The response waits for this, because the operator's next command may query that state.
@@ -298,7 +298,7 @@ class WaitingRequests:
         missing = self._addresses.all - self._addresses.in_state(AddressState.RUNNING)
         return master is self._addresses.local or missing <= master.report.silent
 
-    def _problem(self, wait: _Wait, outcome: Outcome) -> str:
+    def _problem(self, wait: _Wait, outcome: SlotOutcome) -> str:
         """Return why a program did not end up in the requested state, or '' if it did."""
         request = wait.request
         slot = outcome.slot
@@ -332,7 +332,7 @@ class WaitingRequests:
         hint = texts.hint(self._slots.cluster(may_act=False), outcome, self._processes.info_at)
         return f"{text}. Hint: {hint}" if has_hint else text
 
-    def _is_surplus_replica(self, wait: _Wait, outcome: Outcome) -> bool:
+    def _is_surplus_replica(self, wait: _Wait, outcome: SlotOutcome) -> bool:
         """Return whether a restart has stopped a copy on a host that the rule excludes."""
         slot = outcome.slot
         is_absent = outcome.status.state is State.ABSENT and slot.replica != ""
@@ -340,7 +340,7 @@ class WaitingRequests:
         is_excluded = is_absent and not texts.is_allowed(cluster, slot, slot.replica)
         return is_excluded and not wait.request.address
 
-    def _elsewhere_problem(self, outcome: Outcome, host: str, hosts: str) -> str:
+    def _elsewhere_problem(self, outcome: SlotOutcome, host: str, hosts: str) -> str:
         """Return why a single-instance program is not on the named host alone."""
         slot = outcome.slot
         name = slot.namespec
@@ -354,7 +354,7 @@ class WaitingRequests:
             "for details"
         )
 
-    def _stop_problem(self, outcome: Outcome, hosts: str) -> str:
+    def _stop_problem(self, outcome: SlotOutcome, hosts: str) -> str:
         slot = outcome.slot
         if not hosts:
             return ""
@@ -381,7 +381,7 @@ def _last_written(request: Request, desired: DesiredState) -> Cause:
     return desired.stop if request.action in _STOPS else desired.start
 
 
-def _is_left_out(request: Request, outcome: Outcome) -> bool:
+def _is_left_out(request: Request, outcome: SlotOutcome) -> bool:
     """Return whether a request succeeds although, or because, a process does not run."""
     desired = outcome.slot.desired
     if request.action != "scale":
@@ -391,15 +391,15 @@ def _is_left_out(request: Request, outcome: Outcome) -> bool:
     return outcome.status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)
 
 
-def _runs_on(outcome: Outcome, host: str) -> bool:
+def _runs_on(outcome: SlotOutcome, host: str) -> bool:
     return any(run.address == host for run in outcome.slot.live_runs)
 
 
-def _is_caused_by(wait: _Wait, outcome: Outcome) -> bool:
+def _is_caused_by(wait: _Wait, outcome: SlotOutcome) -> bool:
     return outcome.own_status.cause.timestamp == wait.timestamp
 
 
-def _has_crashed_since(wait: _Wait, outcome: Outcome) -> bool:
+def _has_crashed_since(wait: _Wait, outcome: SlotOutcome) -> bool:
     """Return whether a process that a rolling restart has started has crashed or quit."""
     run = outcome.slot.run
     if run is None or run.generation < wait.timestamp or run.skipped_for:
@@ -407,7 +407,7 @@ def _has_crashed_since(wait: _Wait, outcome: Outcome) -> bool:
     return run.failures > 0 or run.has_failed_probation or run.cause.kind in _AFTER_CRASH
 
 
-def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
+def _is_not_restarted(wait: _Wait, outcome: SlotOutcome) -> bool:
     """Return whether a run that the request should have restarted is still active.
 
     This can happen when a later restart has taken over.
@@ -419,12 +419,12 @@ def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
     return is_old and is_included and wait.request.action in _RESTARTS
 
 
-def _is_ending(outcome: Outcome) -> bool:
+def _is_ending(outcome: SlotOutcome) -> bool:
     slot = outcome.slot
     return slot.desired.is_unwanted or not any(run.is_active for run in slot.live_runs)
 
 
-def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
+def _is_as_requested(wait: _Wait, outcome: SlotOutcome) -> bool:
     """Return whether a program's state counts as success for a start, restart, move or drain."""
     action = wait.request.action
     slot = outcome.slot

@@ -23,7 +23,7 @@ from supvisors.core.protocol.records import (
     DesiredState,
     Key,
 )
-from supvisors.core.reconciler.observe import is_operator_stop
+from supvisors.core.reconciler.runs import is_operator_stop
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address

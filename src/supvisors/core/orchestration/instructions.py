@@ -19,8 +19,8 @@ from supvisors.core.explain.texts import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Cause
+from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.requires import Requirements, entries_of
-from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER

@@ -15,7 +15,7 @@ from supvisors.core.control_loop.jobs import is_due, was_rejected
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.protocol.records import Cause, CauseKind, JobRecord, JobResult, Key
-from supvisors.core.reconciler.model import Outcome, Slot, State
+from supvisors.core.reconciler.model import Slot, SlotOutcome, State
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.view import JobStatus
@@ -48,7 +48,7 @@ class Scheduler:
         self._loop = loop
         self._keys: set[Key] = set()
 
-    def update(self, changed: Iterable[Outcome]) -> None:
+    def update(self, changed: Iterable[SlotOutcome]) -> None:
         """Find the scheduled jobs among changed or removed slots."""
         for slot in (each.slot for each in changed):
             if slot.rule.schedule and self._loop.get(slot.key) is not None:

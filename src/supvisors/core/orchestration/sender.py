@@ -11,7 +11,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.explain.texts import HOST_CODES, process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import Key
-from supvisors.core.reconciler.model import PENDING_MAX, Command, Outcome
+from supvisors.core.reconciler.model import PENDING_MAX, Command, SlotOutcome
 from supvisors.core.shared import Shared
 from supvisors.domain.runs import CauseCode, ProcessCause, RunCommand
 
@@ -50,7 +50,7 @@ class CommandSender:
             self._sent.discard(self._repeats.popleft()[1])
         return self._repeats[0][0] if self._repeats else None
 
-    def update(self, outcomes: Iterable[Outcome]) -> None:
+    def update(self, outcomes: Iterable[SlotOutcome]) -> None:
         """Replace the pending start and stop commands of programs with newly decided ones."""
         for outcome in outcomes:
             key = outcome.slot.key

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 
 from supvisors.core.protocol.records import RunRecord
-from supvisors.core.reconciler.model import IN_PROGRESS, Application, Cluster, Outcome, Slot
-from supvisors.core.reconciler.status import next_attempt
+from supvisors.core.reconciler.attempts import next_attempt
+from supvisors.core.reconciler.model import IN_PROGRESS, Application, Cluster, Slot, SlotOutcome
+from supvisors.domain.immutable import replace
 
 
 class Occupancy:
@@ -18,7 +18,9 @@ class Occupancy:
         self._cluster = cluster
         self._by_name: defaultdict[str, Mapping[str, tuple[str, ...]]] = defaultdict(dict)
         for slot in slots:
-            for run in slot.live_runs if slot.rule.apart else ():
+            if not slot.rule.apart:
+                continue
+            for run in slot.live_runs:
                 self.add(slot, run.address)
 
     def add(self, slot: Slot, host: str) -> None:
@@ -32,20 +34,32 @@ class Occupancy:
         """Return a slot with its current `occupants`."""
         return replace(slot, occupants=self._by_name[slot.rule.apart]) if slot.rule.apart else slot
 
-    def hold_for_restarts(self, application: Application, outcomes: Iterable[Outcome]) -> set[str]:
+    def hold_for_restarts(
+        self, application: Application, outcomes: Iterable[SlotOutcome]
+    ) -> set[str]:
         """Add the programs that are about to start again on their host; return their namespecs.
 
         Otherwise a partner that waits for a node would take that of a program that restarts.
         """
-        due = (o.slot for o in outcomes if o.slot.rule.apart and o.status.state in IN_PROGRESS)
-        ended = [(slot, slot.run) for slot in due if slot.run and not slot.live_runs]
-        held = set()
-        for slot, run in sorted(ended, key=lambda each: (-each[1].ended_at, each[0].namespec)):
-            host = next_attempt(self._cluster, application, self.apply(slot)).host
-            if host == run.address and not slot.unmet:  # it may require that partner
+        ended = []
+        for outcome in outcomes:
+            slot = outcome.slot
+            is_due = slot.rule.apart and outcome.status.state in IN_PROGRESS
+            if is_due and slot.run is not None and not slot.live_runs:
+                ended.append((slot, slot.run))
+
+        # If two partners have last run on the same node, the later one keeps it.
+        ended.sort(key=lambda each: (-each[1].ended_at, each[0].namespec))
+
+        holders = set()
+        for slot, run in ended:
+            # Its unmet requirement may be the very partner that needs the node.
+            if slot.unmet:
+                continue
+            if next_attempt(self._cluster, application, self.apply(slot)).host == run.address:
                 self.add(slot, run.address)
-                held.add(slot.namespec)
-        return held
+                holders.add(slot.namespec)
+        return holders
 
 
 def first_apart(
@@ -56,7 +70,7 @@ def first_apart(
     A partner that has several active copies itself does not count, because it can still give way.
     """
     taken = set()
-    for other in slots if slot.rule.apart else ():
+    for other in slots:
         if other.rule.apart == slot.rule.apart and len(other.active_runs) == 1:
             taken.add(cluster.node(other.active_runs[0].address))
     return min(copies, key=lambda run: cluster.node(run.address) in taken)

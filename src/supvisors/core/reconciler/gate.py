@@ -1,24 +1,31 @@
-"""Step 4 of `reconcile()`, second half: the other programs for which a start has to wait."""
+"""Step 4 of `reconcile()`: the other programs for which a start has to wait.
+
+A start *waits* for a program that is in progress, and is *blocked* by a required one that is down.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
-from supvisors.core.protocol.records import APPLICATION_STARTS, CauseKind
+from supvisors.core.protocol.records import APPLICATION_STARTS, Cause, CauseKind
+from supvisors.core.reconciler.apart import Occupancy
+from supvisors.core.reconciler.attempts import next_attempt
+from supvisors.core.reconciler.draft import Draft
+from supvisors.core.reconciler.halts import halted_outcomes
 from supvisors.core.reconciler.model import (
+    DOWN_FOR_NOW,
     IN_PROGRESS,
     Application,
     Cluster,
-    Outcome,
     Reason,
     Slot,
+    SlotOutcome,
     State,
     Status,
 )
-from supvisors.core.reconciler.observe import restart_cause
-from supvisors.core.reconciler.status import next_attempt
+from supvisors.core.reconciler.runs import restart_cause
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import StartingFailureStrategy
 from supvisors.domain.runs import Phase
@@ -33,182 +40,314 @@ AUTOMATIC_STARTS: Final = frozenset(
         CauseKind.UPDATE_RESTARTS_APPLICATION,
     }
 )
-DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
 
 
-def apply_start_gate(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> Iterator[Outcome]:
-    """Yield each outcome, with a new status if other programs hold back its start."""
+def hold_back_starts(draft: Draft) -> Occupancy:
+    """Apply a halt and the start gate; return the nodes that programs with `apart` occupy."""
+    _apply_gate(draft)
+    occupancy = Occupancy(draft.cluster, draft.slots)
+
+    # A program with `apart` that restarts keeps its node, which changes what its partners can do.
+    before_holding = draft.outcomes
+    holders = occupancy.hold_for_restarts(draft.application, before_holding)
+    if not holders:
+        return occupancy
+
+    draft.assess(map(occupancy.apply, draft.slots))
+    _apply_gate(draft)
+
+    # It gives its node up if the partner that is left without one would block its start.
+    if any(outcome.slot.namespec in holders for outcome in draft.in_state(State.BLOCKED)):
+        draft.put(*before_holding)
+        return Occupancy(draft.cluster, draft.slots)
+    return occupancy
+
+
+def _apply_gate(draft: Draft) -> None:
+    cluster = draft.cluster
+    application = draft.application
+    draft.put(*halted_outcomes(cluster, draft.outcomes))
+
+    outcomes = draft.outcomes
     gate = _Gate(application, outcomes)
     for outcome in sorted(outcomes, key=lambda each: each.slot.rule.start_order):
-        status = gate.holds(outcome) or _awaiting_retry(cluster, application, outcome)
-        result = replace(outcome, status=status) if status else outcome
-        gate.add(result)
-        yield result
+        status = gate.holds(outcome) or _retry_on_follower(cluster, application, outcome)
+        if status is not None:
+            outcome = replace(outcome, status=status)
+            draft.put(outcome)
+        gate.add(outcome)
 
 
 class _Gate:
     """Collects the programs that delay or block starts. It must be given them in start order."""
 
-    def __init__(self, application: Application, outcomes: Sequence[Outcome]) -> None:
+    def __init__(self, application: Application, outcomes: Sequence[SlotOutcome]) -> None:
         self._application = application
-        serving = [each.slot for each in outcomes if _is_in_service(each)]
-        self._last_in_service = max((slot.rule.start_order for slot in serving), default=0)
-        self._served_pools = {slot.program for slot in serving if application.rule.is_spread} - {""}
-        self._last_to_end = _last_to_end(application, outcomes)
-        #: By the cause of each restart, a program that it is still stopping.
-        self._stopping = {
-            restart_cause(application, each.slot, each.slot.run): each
-            for each in reversed(outcomes)
-            if each.status.state is State.STOPPING and each.slot.run and _starts_again(each)
-        }
-        # Each of these is the first such program in start order.
-        self._in_progress: Outcome | None = None
-        self._retried: Outcome | None = None
-        self._failed: Outcome | None = None
-        self._failed_job: Outcome | None = None
 
-    def add(self, outcome: Outcome) -> None:
+        in_service = [outcome.slot for outcome in outcomes if _is_in_service(outcome)]
+        #: How far in its start sequence the application has got.
+        self._last_in_service = max((slot.rule.start_order for slot in in_service), default=0)
+        #: Under `spread`, one process that is in service stands for all of its `numprocs`.
+        self._served_programs: set[str] = set()
+        if application.rule.is_spread:
+            self._served_programs = {slot.program for slot in in_service if slot.program}
+
+        #: A program that must end before anything of the application starts again.
+        self._last_to_end = _last_to_end(application, outcomes)
+        #: By the cause of each restart, the first program that it is still stopping.
+        self._stopping: dict[Cause | None, SlotOutcome] = {}
+        for outcome in outcomes:
+            run = outcome.slot.run
+            if outcome.status.state is State.STOPPING and run and _starts_again(outcome):
+                self._stopping.setdefault(restart_cause(application, outcome.slot, run), outcome)
+
+        # Each of these is the first such program in start order.
+        self._in_progress: Slot | None = None
+        self._retried: Slot | None = None
+        self._failed: Slot | None = None
+        self._failed_job: Slot | None = None
+
+    def add(self, outcome: SlotOutcome) -> None:
         """Record the effect of a program on the later ones."""
         slot = outcome.slot
         status = outcome.status
-        is_served = slot.program in self._served_pools
-        if status.state in IN_PROGRESS:
-            is_stopping = status.is_ending or status.reason is Reason.PROGRAM_STOPPING
-            is_needed = not is_served and (slot.rule.required or not slot.rule.has_failover)
-            if not is_stopping or slot.rule.wait_exit or (is_needed and _starts_again(outcome)):
-                self._in_progress = self._in_progress or outcome
-        elif _blocks_later_programs(outcome) and not is_served:
-            self._failed = self._failed or outcome
-            if slot.rule.wait_exit and not _is_switched_off_job(outcome):
-                self._failed_job = self._failed_job or outcome
-        if status.reason is Reason.RETRYING and slot.rule.required and slot.home:
-            self._retried = self._retried or outcome
 
-    def holds(self, outcome: Outcome) -> Status | None:
+        if status.state in IN_PROGRESS:
+            if self._delays_later_programs(outcome):
+                self._in_progress = self._in_progress or slot
+        elif _blocks_later_programs(outcome) and slot.program not in self._served_programs:
+            self._failed = self._failed or slot
+            if slot.rule.wait_exit and not _is_switched_off_job(outcome):
+                self._failed_job = self._failed_job or slot
+
+        if status.reason is Reason.RETRYING and slot.rule.required and slot.home:
+            self._retried = self._retried or slot
+
+    def _delays_later_programs(self, outcome: SlotOutcome) -> bool:
+        """Return whether later programs wait for one that is in progress."""
+        slot = outcome.slot
+        status = outcome.status
+        is_stopping = status.is_ending or status.reason is Reason.PROGRAM_STOPPING
+        if not is_stopping or slot.rule.wait_exit:
+            return True
+
+        # A worker that finishes a long job must not delay the restart of a web server. A program
+        # that is stopping is waited for only if it comes back, and the later ones may need it.
+        if slot.program in self._served_programs or not _starts_again(outcome):
+            return False
+        return slot.rule.required or not slot.rule.has_failover
+
+    def holds(self, outcome: SlotOutcome) -> Status | None:
         """Return the status of a program that must wait before it starts, or None if it can."""
+        if not self._applies_to(outcome):
+            return None
+
         slot = outcome.slot
         cause = outcome.status.cause
-        is_first = cause.kind in APPLICATION_STARTS or cause.kind is CauseKind.SCALE
-        is_startable = outcome.status.state is State.STARTABLE
-        may_get_host = is_first or (slot.home is not None and self._last_to_end)
-        if not is_startable and not (outcome.status.state is State.UNSCHEDULABLE and may_get_host):
-            return None
-        if _is_late_replica(outcome) and slot.rule.start_order < self._last_in_service:
+
+        # Its host has joined after the application had got past this init job.
+        if _is_unrequested_job_replica(outcome) and slot.rule.start_order < self._last_in_service:
             return Status(State.ABSENT, Reason.HOST_JOINED_LATE, slot.replica)
-        is_updated = slot.update and slot.run and slot.run.phase is Phase.STOPPED_BY_UPDATE
-        is_failover = is_updated or _is_due_to_round(self._application, slot)
-        blocker = self._failed if is_first else self._failed_job if is_failover else None
-        if blocker and blocker.slot.rule.start_order < slot.rule.start_order < math.inf:
-            return Status(State.BLOCKED, Reason.EARLIER_PROGRAM, blocker.slot.namespec, cause)
-        if stopping := self._awaited_stop(outcome):
+
+        # A required program that comes earlier is down.
+        if blocker := self._blocker(slot, cause):
+            return Status(State.BLOCKED, Reason.EARLIER_PROGRAM, blocker.namespec, cause)
+
+        # The restart or move that it belongs to is still stopping programs.
+        if stopping := self._awaited_stop(slot, cause):
             if stopping.status.reason is Reason.HOST_UNREACHABLE:
                 return replace(stopping.status, cause=cause)
             return Status(State.WAITING, Reason.PROGRAM_STOPPING, stopping.slot.namespec, cause)
-        # After a move, the later programs were stopped for the next attempt, so they follow it.
-        for other in (self._retried if is_failover else None, self._in_progress):
-            if other and other.slot.rule.start_order < slot.rule.start_order:
-                return Status(State.WAITING, Reason.EARLIER_PROGRAM, other.slot.namespec, cause)
-        if (earlier := self._application.earlier_application) and cause.kind in AUTOMATIC_STARTS:
-            return Status(State.WAITING, Reason.EARLIER_APPLICATION, earlier, cause)
-        if is_startable and (unmet := slot.first_unmet):
+
+        # An earlier program has not finished its start.
+        if earlier := self._awaited_start(slot):
+            return Status(State.WAITING, Reason.EARLIER_PROGRAM, earlier.namespec, cause)
+
+        # An operator's start of one application does not wait for the earlier applications.
+        application = self._application.earlier_application
+        if application and cause.kind in AUTOMATIC_STARTS:
+            return Status(State.WAITING, Reason.EARLIER_APPLICATION, application, cause)
+
+        # An entry of its `requires` is not met.
+        unmet = slot.first_unmet
+        if unmet is not None and outcome.status.state is State.STARTABLE:
             state = State.WAITING if unmet.is_expected else State.BLOCKED
             return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
         return None
 
-    def _awaited_stop(self, outcome: Outcome) -> Outcome | None:
+    def _applies_to(self, outcome: SlotOutcome) -> bool:
+        if outcome.status.state is State.STARTABLE:
+            return True
+        if outcome.status.state is not State.UNSCHEDULABLE:
+            return False
+
+        # That a program fits nowhere is no failure before its turn, or while its colocated
+        # application has yet to leave the old home.
+        is_leaving_home = outcome.slot.home is not None and self._last_to_end is not None
+        return _is_from_beginning(outcome.status.cause) or is_leaving_home
+
+    def _blocker(self, slot: Slot, cause: Cause) -> Slot | None:
+        """Return an earlier program whose failure forbids this start, or None."""
+        if _is_from_beginning(cause):
+            failed = self._failed
+        elif _follows_application(self._application, slot):
+            # One program with CONTINUE must not prevent the failover of the others.
+            failed = self._failed_job
+        else:
+            # Nothing blocks a start by name, or a restart after a crash.
+            return None
+
+        if failed is not None and failed.rule.start_order < slot.rule.start_order < math.inf:
+            return failed
+        return None
+
+    def _awaited_stop(self, slot: Slot, cause: Cause) -> SlotOutcome | None:
         """Return a program that is stopping for the same restart or move as this one, or None."""
-        slot = outcome.slot
-        is_restarted = slot.run is None or slot.run.generation < slot.desired.restart.timestamp
-        is_named = outcome.status.cause.kind is CauseKind.START and slot.home is None
-        return (
-            self._stopping.get(self._application.record.cause)
-            or (self._stopping.get(slot.desired.restart) if is_restarted else None)
-            or (None if is_named else self._last_to_end)
-        )
+        if stopping := self._stopping.get(self._application.record.cause):
+            return stopping
+
+        restart = slot.desired.restart
+        is_restarted = slot.run is None or slot.run.generation < restart.timestamp
+        if is_restarted and (stopping := self._stopping.get(restart)):
+            return stopping
+
+        # A program that an operator names starts at once, unless it needs the others' next home.
+        if cause.kind is CauseKind.START and slot.home is None:
+            return None
+        return self._last_to_end
+
+    def _awaited_start(self, slot: Slot) -> Slot | None:
+        """Return an earlier program whose start is in progress, or None."""
+        # A retry counts as failed and normally delays nothing. After a move, however, the later
+        # programs were stopped for that attempt, so they follow it.
+        retried = self._retried
+        is_after_retried = retried is not None and retried.rule.start_order < slot.rule.start_order
+        if is_after_retried and _follows_application(self._application, slot):
+            return retried
+
+        earlier = self._in_progress
+        if earlier is not None and earlier.rule.start_order < slot.rule.start_order:
+            return earlier
+        return None
 
 
-def _starts_again(outcome: Outcome) -> bool:
-    is_stopped_locally = outcome.status.cause.kind is CauseKind.MANUAL_STOP
-    return not outcome.slot.desired.is_unwanted and not is_stopped_locally
+# --- the start that is held back -----------------------------------------------------------
 
 
-def _last_to_end(application: Application, outcomes: Sequence[Outcome]) -> Outcome | None:
-    """Return a live program if all of them are ending, and the application follows as a whole."""
-
-    def is_leaving(outcome: Outcome) -> bool:
-        status = outcome.own_status
-        home = outcome.slot.home
-        is_left = home is not None and any(r.address not in home for r in outcome.slot.live_runs)
-        is_shut_down = status.reason is Reason.HOST_SHUT_DOWN and not application.rule.is_spread
-        is_in_doubt = status.state is State.WAITING
-        return is_shut_down or is_in_doubt or (is_left and status.is_ending)
-
-    live = [outcome for outcome in outcomes if outcome.slot.live_runs]
-    is_ending = all(each.own_status.is_ending or is_leaving(each) for each in live)
-    return next(filter(is_leaving, live), None) if is_ending else None
+def _is_from_beginning(cause: Cause) -> bool:
+    """Return whether a start needs the earlier required programs, like that of an application."""
+    return cause.kind in APPLICATION_STARTS or cause.kind is CauseKind.SCALE
 
 
-def _awaiting_retry(cluster: Cluster, application: Application, outcome: Outcome) -> Status | None:
-    """Return the status of a retry that is due on a host that is not the master, or None.
+def _follows_application(application: Application, slot: Slot) -> bool:
+    """Return whether a program starts because its application moves, restarts or is updated."""
+    run = slot.run
+    if run is None:
+        return False
+    if slot.update and run.phase is Phase.STOPPED_BY_UPDATE:
+        return True
+
+    # A start command that has followed the round takes over, unless it is the move itself.
+    is_started_since = slot.desired.start.timestamp > max(
+        run.generation, slot.desired.move.timestamp
+    )
+    return run.round < application.record.round and not is_started_since
+
+
+def _is_unrequested_job_replica(outcome: SlotOutcome) -> bool:
+    """Return whether a replica of an init job would start without a command that names it."""
+    slot = outcome.slot
+    is_named = outcome.status.cause.kind in (CauseKind.START, CauseKind.RESTART)
+    return slot.replica != "" and slot.rule.wait_exit and not is_named
+
+
+def _retry_on_follower(
+    cluster: Cluster, application: Application, outcome: SlotOutcome
+) -> Status | None:
+    """Return the status of a retry that is due, if the caller is not the master.
 
     Only the master ends a back-off. Other hosts would show a start in progress for a moment.
     """
-    status = outcome.status
     run = outcome.slot.run
-    is_due = status.state is State.STARTABLE or status.reason is Reason.APPLICATION_RESTARTS
-    if cluster.may_act or not is_due or run is None:
+    if cluster.may_act or run is None:
         return None
-    is_retry = next_attempt(cluster, application, outcome.slot).is_retry
-    return Status(State.FAILED, Reason.BACK_OFF, run.address, status.cause) if is_retry else None
+
+    status = outcome.status
+    is_due = status.state is State.STARTABLE or status.reason is Reason.APPLICATION_RESTARTS
+    if is_due and next_attempt(cluster, application, outcome.slot).is_retry:
+        return Status(State.FAILED, Reason.BACK_OFF, run.address, status.cause)
+    return None
 
 
-def _is_due_to_round(application: Application, slot: Slot) -> bool:
-    """Return whether a program starts because its whole application restarts or moves."""
-    if slot.run is None or slot.run.round >= application.record.round:
-        return False
-    return slot.desired.start.timestamp <= max(slot.run.generation, slot.desired.move.timestamp)
+# --- the programs that hold it back --------------------------------------------------------
 
 
-def _is_in_service(outcome: Outcome) -> bool:
+def _is_in_service(outcome: SlotOutcome) -> bool:
+    """Return whether a program is ready as part of the start sequence, and not by `autostart`."""
     run = outcome.slot.active_run
     if run is None or run.cause.kind is CauseKind.AUTOSTART:
         return False
     return outcome.status.state is State.READY and outcome.slot.rule.start_sequence > 0
 
 
-def _is_late_replica(outcome: Outcome) -> bool:
-    """Return whether a replica of a `wait_exit` job would start without a command naming it.
+def _starts_again(outcome: SlotOutcome) -> bool:
+    is_stopped_locally = outcome.status.cause.kind is CauseKind.MANUAL_STOP
+    return not outcome.slot.desired.is_unwanted and not is_stopped_locally
 
-    This happens when its host joins after the application has started.
-    """
+
+def _last_to_end(application: Application, outcomes: Sequence[SlotOutcome]) -> SlotOutcome | None:
+    """Return a live program if all of them are ending, and the application follows as a whole."""
+    first = None
+    for outcome in outcomes:
+        if not outcome.slot.live_runs:
+            continue
+        if _takes_application_along(application, outcome):
+            first = first or outcome
+        elif not outcome.own_status.is_ending:
+            return None
+    return first
+
+
+def _takes_application_along(application: Application, outcome: SlotOutcome) -> bool:
+    """Return whether the application would start again in order once a live program has ended."""
     slot = outcome.slot
-    is_named = outcome.status.cause.kind in (CauseKind.START, CauseKind.RESTART)
-    return slot.replica != "" and slot.rule.wait_exit and not is_named
+    status = outcome.own_status
+
+    # Its host is shutting down. The programs of a `spread` application do not wait for each other.
+    if status.reason is Reason.HOST_SHUT_DOWN and not application.rule.is_spread:
+        return True
+
+    # It is not known yet whether it has ended, as before the expiry of its permit.
+    if status.state is State.WAITING:
+        return True
+
+    # It is stopping in the old home of a colocated application.
+    if slot.home is None or not status.is_ending:
+        return False
+    return any(run.address not in slot.home for run in slot.live_runs)
 
 
-def _blocks_later_programs(outcome: Outcome) -> bool:
+def _blocks_later_programs(outcome: SlotOutcome) -> bool:
+    """Return whether a program that is not in progress keeps the later ones from starting."""
     rule = outcome.slot.rule
+    status = outcome.status
     if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:
         return False
-    status = outcome.status
+
+    # The conciliation strategy STOP has stopped it. No operator has decided that the application
+    # can do without it.
     if status.state is State.STOPPED_BY_OPERATOR and status.cause.kind is CauseKind.CONFLICT:
-        return True  # no operator has decided that the application can do without it
+        return True
+
+    # A program that an operator has stopped is skipped, but not an init job that had yet to finish.
     if status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR):
-        is_stopped = status.reason is Reason.NONE
-        return rule.wait_exit and is_stopped and not _is_switched_off_job(outcome)
-    return status.state in DOWN_FOR_NOW or is_outdated_and_late(outcome)
+        is_stopped_by_command = status.reason is Reason.NONE
+        return rule.wait_exit and is_stopped_by_command and not _is_switched_off_job(outcome)
+
+    return status.state in DOWN_FOR_NOW or outcome.is_outdated_and_late
 
 
-def is_outdated_and_late(outcome: Outcome) -> bool:
-    """Return whether a run that waits to be replaced has never become ready."""
-    run = outcome.slot.run
-    is_outdated = outcome.status.state is State.OUTDATED
-    return is_outdated and run is not None and not outcome.slot.is_ready(run)
-
-
-def _is_switched_off_job(outcome: Outcome) -> bool:
+def _is_switched_off_job(outcome: SlotOutcome) -> bool:
     """Return whether an operator has stopped or disabled a job that had completed."""
     is_complete = outcome.slot.completed_run is not None
     return is_complete and outcome.status.state in (State.STOPPED, State.DISABLED)

@@ -1,54 +1,47 @@
-"""Keeps the programs of a colocated application together on one host or one node.
+"""Finds the host or node on which all programs of a colocated application fit.
 
-A *place* is a host for SINGLE_INSTANCE, and a node for SINGLE_NODE. The *home* is the place that
-the master has stored for the application. `moves.py` decides when an application leaves it.
+This module only answers where an application is and where it could go. `moves.py` decides whether
+it leaves its home, and `colocation.py` restricts its programs to the result.
+
+Terms:
+
+    place    A host for SINGLE_INSTANCE, and a node (the hosts of one machine) for SINGLE_NODE.
+    home     The place that the master has stored for the application.
+    layout   The host of each program within one place.
+    pinned   An optional program whose rule has its own `addresses`.
+    omitted  A program that a place does not define, and without which the application runs there.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property, partial
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import Final
 
 from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler import placement
-from supvisors.core.reconciler.model import (
-    AWAITS_HOST,
-    Application,
-    Cluster,
-    HostState,
-    Outcome,
-    Slot,
-    State,
-)
-from supvisors.core.reconciler.observe import is_superseded
-from supvisors.core.reconciler.status import (
-    hosts_to_avoid,
-    is_removed,
-    is_retried,
-    next_attempt,
-    own_status,
-    start_cause,
-    status_of_runs,
-)
+from supvisors.core.reconciler.attempts import hosts_to_avoid
+from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.runs import is_superseded
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import ConciliationStrategy, Distribution, StartingStrategy
-from supvisors.domain.runs import Phase
 
-#: The reason for each start that is due, by namespec.
-_Starts = Mapping[str, Cause]
-#: The host of each program, by namespec.
-_Layout = dict[str, str]
+#: The cause of each start that is due, by namespec.
+Starts = Mapping[str, Cause]
+#: The host of each program, by namespec. It is empty if the programs do not fit.
+Layout = dict[str, str]
 
-_STARTS: Final = frozenset({CauseKind.START_ALL, CauseKind.START_APPLICATION, CauseKind.START})
+_START_COMMANDS: Final = frozenset(
+    {CauseKind.START_ALL, CauseKind.START_APPLICATION, CauseKind.START}
+)
 _BY_NODE: Final = {
     StartingStrategy.LESS_LOADED: StartingStrategy.LESS_LOADED_NODE,
     StartingStrategy.MOST_LOADED: StartingStrategy.MOST_LOADED_NODE,
 }
 
 
-class Unit:
-    """The programs of a colocated application, which are placed as one. None has replicas."""
+class Homes:
+    """The present home and the possible homes of some programs of a colocated application."""
 
     def __init__(self, cluster: Cluster, application: Application, slots: Iterable[Slot]) -> None:
         self._cluster = cluster
@@ -60,10 +53,24 @@ class Unit:
         """Return the place to which a host belongs."""
         return placement.place_of(self._cluster, self._application, host)
 
-    def _hosts_at(self, place: str) -> tuple[str, ...]:
+    def hosts_at(self, place: str) -> tuple[str, ...]:
+        """Return the hosts that belong to a place."""
         if self._application.rule.distribution is not Distribution.SINGLE_NODE:
             return (place,)
         return tuple(name for name in self._cluster.hosts if self.place_of(name) == place)
+
+    def usable(self, hosts: Iterable[str]) -> list[str]:
+        """Return the hosts that are not drained, and that accept starts or soon will."""
+        usable = []
+        for name in hosts:
+            host = self._cluster.host(name)
+            if host.drain is None and (host.accepts_starts or host.state is HostState.LATE):
+                usable.append(name)
+        return usable
+
+    def is_pinned(self, slot: Slot) -> bool:
+        """Return whether a program is optional, and has other `addresses` than its application."""
+        return not slot.rule.required and slot.rule.addresses != self._application.rule.addresses
 
     def _places(self) -> dict[str, list[str]]:
         """Return the hosts that have any of the programs, by place and in the rule's order."""
@@ -73,81 +80,7 @@ class Unit:
             places.setdefault(self.place_of(name), []).append(name)
         return places
 
-    # --- the present home ------------------------------------------------------------------
-
-    def confine(self) -> list[Slot]:
-        """Restrict each program to the application's home, which is chosen if necessary."""
-        slots = self._in_home()
-        displaced = set(self._displaced([slot for slot in slots if not slot.live_runs]))
-        return [replace(slot, home=()) if slot.namespec in displaced else slot for slot in slots]
-
-    def _displaced(self, down: Sequence[Slot]) -> Iterator[str]:
-        """Yield the optional programs that would take the capacity of a required one in the home.
-
-        A home need not have room for the pinned programs, but they may start before the others.
-        """
-        cluster = self._cluster
-        application = self._application
-        if not any(map(self._is_pinned, down)):
-            return
-        due = [slot for slot in down if status_of_runs(cluster, application, slot) is None]
-        starts = {slot.namespec: start_cause(cluster, application, slot) for slot in due}
-        hosts = {name for slot in due for name in slot.home or ()}
-        fits = partial(Unit(cluster, application, down)._lay_out, starts=starts, hosts=hosts)
-        # An init job releases its capacity before the later programs start.
-        services = [slot for slot in due if not slot.rule.wait_exit]
-        jobs = [[slot] for slot in due if slot.rule.wait_exit and slot.rule.required]
-        stages = list(filter(fits, [[slot for slot in services if slot.rule.required], *jobs]))
-        for slot in filter(self._is_pinned, services):
-            if all(fits([*stage, slot]) for stage in stages):
-                stages = [[*stage, slot] for stage in stages]
-            elif fits([slot]):
-                yield slot.namespec
-
-    def _in_home(self) -> list[Slot]:
-        cluster = self._cluster
-        application = self._application
-        live = (slot for slot in self._slots if slot.live_runs)
-        if not all(own_status(cluster, application, slot).is_ending for slot in live):
-            return self._at(self.occupied()[0])
-        slots = [replace(slot, home=None) for slot in self._slots]
-        statuses = [status_of_runs(cluster, application, slot) for slot in slots]
-        due = [slot for slot, status in zip(slots, statuses, strict=True) if status is None]
-        starts = {slot.namespec: start_cause(cluster, application, slot) for slot in due}
-        has_begun = self._has_begun()
-        hosts = _usable(cluster, self._hosts_at(self._record.home))
-        is_awaited = any(status and status.reason in AWAITS_HOST for status in statuses)
-        if has_begun and (is_awaited or not starts or self._lay_out(due, starts, hosts)):
-            return self._at(self._record.home)
-        if not starts:
-            return slots
-        has_failed = any(slot.run and slot.run.phase is Phase.START_FAILED for slot in due)
-        is_given_up = has_failed and not any(is_retried(s, starts[s.namespec]) for s in due)
-        # A program that the application can do without must not keep the others down.
-        main = [slot for slot in slots if _is_sequenced(slot) and not self._is_pinned(slot)]
-        layout = self.choose(starts) or self._only(main).choose(starts)
-        if has_begun and hosts and (is_given_up or not layout):
-            return self._at(self._record.home)
-        return self.in_layout(layout)
-
-    def _only(self, slots: Sequence[Slot]) -> Unit:
-        """Return a unit of some of the programs, in which the others take up no capacity.
-
-        Their reservations follow from the choice of the home, so they must not influence it.
-        """
-        names = {slot.namespec for slot in slots}
-        others = (slot for slot in self._slots if slot.namespec not in names)
-        cluster = Unit(self._cluster, self._application, others)._vacated
-        return Unit(cluster, self._application, slots)
-
-    def for_request(self, names: Collection[str], cause: Cause) -> list[Slot]:
-        """Return the programs that a command starts or restarts, restricted to their next home."""
-        others = (slot for slot in self._slots if slot.namespec not in names)
-        if places := Unit(self._cluster, self._application, others).occupied():
-            confined = self._at(places[0])
-        else:
-            confined = self.in_layout(self.choose(dict.fromkeys(names, cause)))
-        return [slot for slot in confined if slot.namespec in names]
+    # --- where the application is ----------------------------------------------------------
 
     def occupied(self) -> list[str]:
         """Return the places where programs are alive, the stored home first.
@@ -156,114 +89,41 @@ class Unit:
         that are stopping count only if nothing else is alive.
         """
         runs = [run for slot in self._slots if (run := slot.active_run)]
-        runs = runs or [run for slot in self._slots for run in slot.live_runs]
+        if not runs:
+            runs = [run for slot in self._slots for run in slot.live_runs]
+
         places = sorted({self.place_of(run.address) for run in runs})
         if len(places) < 2:
             return places
-        return sorted(places, key=[self._record.home, *self._places(), *places].index)
 
-    def _has_begun(self) -> bool:
-        """Return whether a run in the home has served the current round and the last start."""
-        wanted = [slot.desired for slot in self._slots if not slot.desired.is_unwanted]
-        latest = max((max(each.start.timestamp, each.move.timestamp) for each in wanted), default=0)
-        runs = (run for slot in self._slots if (run := slot.run) and run.generation >= latest)
-        hosts = (run.address for run in runs if run.round == self._record.round)
-        return self._record.home in map(self.place_of, hosts)
+        preference = [self._record.home, *self._places(), *places]
+        return sorted(places, key=preference.index)
 
-    def _at(self, place: str) -> list[Slot]:
-        hosts = self._hosts_at(place)
-        is_known = place in self._places() or any(map(self._cluster.is_reporting, hosts))
-        omitted = self._omitted(hosts) if is_known else ()
-        return [replace(s, home=hosts, is_omitted=s.namespec in omitted) for s in self._slots]
+    def has_begun_in_home(self) -> bool:
+        """Return whether a run in the home has served the current round and the latest start.
 
-    def in_layout(self, layout: _Layout) -> list[Slot]:
-        """Restrict each program to its host in the result of `choose`."""
-        if not layout:
-            lacking = {n: self._lacking(hosts) for hosts in self._places().values() for n in hosts}
-            return [replace(slot, home=(), lacking=lacking) for slot in self._slots]
-        return [
-            replace(slot, home=(layout[slot.namespec],)) if slot.namespec in layout else slot
-            for slot in self._at(self.place_of(next(iter(layout.values()))))
-        ]
-
-    def _omitted(self, hosts: Collection[str]) -> set[str]:
-        """Return the programs without which the application runs in the place with these hosts.
-
-        Under `failover` the place's own definition counts, but it needs one process of each
-        required program. A program whose rule has its own `addresses` is never omitted.
+        That is the case after a crash or a failed start, and between two programs of a start
+        sequence. It is not the case after a move or an operator's start, until a program runs.
         """
-        pools = {slot.pool for slot in self._slots if _is_defined(slot, hosts)}
+        latest_start = 0
+        for slot in self._slots:
+            desired = slot.desired
+            if not desired.is_unwanted:
+                latest_start = max(latest_start, desired.start.timestamp, desired.move.timestamp)
 
-        def is_needed(slot: Slot) -> bool:
-            is_unserved = slot.pool not in pools and not is_removed(self._cluster, slot)
-            has_addresses = slot.rule.addresses != self._application.rule.addresses
-            return has_addresses or (slot.rule.required and is_unserved)
-
-        missing = (s for s in self._slots if s.rule.has_failover and not _is_defined(s, hosts))
-        return {s.namespec for s in missing if s.desired.is_unwanted or not is_needed(s)}
-
-    def _lacking(self, hosts: Collection[str]) -> tuple[str, ...]:
-        names = {s.namespec for s in self._slots if _is_sequenced(s) and not _is_defined(s, hosts)}
-        return tuple(sorted(names - self._omitted(hosts)))
-
-    def _is_pinned(self, slot: Slot) -> bool:
-        """Return whether a program is optional, and has other `addresses` than its application."""
-        return not slot.rule.required and slot.rule.addresses != self._application.rule.addresses
-
-    # --- choosing a home -------------------------------------------------------------------
-
-    def choose(self, starts: _Starts) -> _Layout:
-        """Return the hosts of the programs in a new home, or {} if no place qualifies."""
-        cluster = self._cluster
-        needed = [slot for slot in self._slots if slot.namespec in starts or _is_sequenced(slot)]
-        places = self._places()
-        due = ((replace(s, home=None), starts[s.namespec]) for s in needed if s.namespec in starts)
-        local = (placement.local_host(cluster, self._application, *each) for each in due)
-        if allowed := {self.place_of(name) for name in local if name}:
-            places = {place: hosts for place, hosts in places.items() if place in allowed}
-        # Hosts that are late are waited for only if no place qualifies without them.
-        for may_be_late in (False, True):
-            layouts = {}
-            for place, names in places.items():
-                hosts = [name for name in names if may_be_late or cluster.host(name).accepts_starts]
-                if layout := self._lay_out(needed, starts, hosts):
-                    layouts[place] = layout
-            if layouts:
-                return layouts[self._best_place(max(starts.values()), layouts)]
-        return {}
+        for slot in self._slots:
+            run = slot.run
+            if run is None or run.round != self._record.round or run.generation < latest_start:
+                continue
+            if self.place_of(run.address) == self._record.home:
+                return True
+        return False
 
     def failed_homes(self) -> tuple[str, ...]:
         """Return the homes that have failed in the current pass, which an operator's start ends."""
-        is_over = any(slot.desired.generation > self._record.failed_at for slot in self._slots)
-        return () if is_over else self._record.failed_homes
-
-    def _best_place(self, cause: Cause, layouts: Mapping[str, _Layout]) -> str:
-        """Return the target of a move, else the previous home, else the choice of the strategy.
-
-        The previous home is not preferred if a strategy was named, or for an operator's start
-        without `failover`. A home that has failed is used only if all others have failed too.
-        """
-        record = self._record
-        failed = self.failed_homes()
-        places = [place for place in layouts if place not in failed]
-        places = places or [each for each in (record.fallback, record.home) if each in layouts][:1]
-        places = places or list(layouts)
-        moves = sorted(filter(None, map(placement.pending_move, self._slots)), reverse=True)
-        preferred = [self.place_of(move.address) for move in moves]
-        preferred += (self.place_of(job.address) for job in self.completed_jobs())
-        if not cause.strategy and (self._application.rule.failover or cause.kind not in _STARTS):
-            preferred += (record.home, record.fallback if failed else "")
-        for place in preferred:
-            if place in places:
-                return place
-        strategy = placement.strategy_of(self._cluster, self._application, cause)
-        if self._application.rule.distribution is Distribution.SINGLE_NODE:
-            strategy = _BY_NODE.get(strategy, strategy)
-        most = max(len(layouts[place]) for place in places)
-        names = (min(layouts[place].values()) for place in places if len(layouts[place]) == most)
-        chosen = placement.best_host(self._vacated, strategy, names)
-        assert chosen is not None, "each of the places has a program"
-        return self.place_of(chosen)
+        if any(slot.desired.generation > self._record.failed_at for slot in self._slots):
+            return ()
+        return self._record.failed_homes
 
     def completed_jobs(self) -> list[RunRecord]:
         """Return the completed runs of init jobs that the next start would not repeat."""
@@ -277,89 +137,6 @@ class Unit:
             and not is_superseded(self._application, slot, run)
         ]
 
-    def _lay_out(self, slots: Sequence[Slot], starts: _Starts, hosts: Collection[str]) -> _Layout:
-        """Distribute programs over the hosts of one place; return {} if they do not all fit.
-
-        The strategy places them in start order. If that fails, the largest are placed first.
-        """
-        application = self._application
-        omitted = self._omitted(hosts)
-        hosts = tuple(_usable(self._cluster, hosts))
-        members = [replace(slot, home=hosts) for slot in slots if slot.namespec not in omitted]
-        in_order = sorted(members, key=lambda slot: slot.rule.start_sequence)
-        by_size = sorted(members, key=lambda slot: -slot.rule.expected_loading)
-        for ordered, forced in ((in_order, None), (by_size, StartingStrategy.CONFIG)):
-            planned = self._vacated
-            layout = {}
-            for slot in ordered:
-                cause = starts.get(slot.namespec) or max(starts.values())
-                names = slot.candidates
-                if slot.namespec in starts:
-                    names = placement.eligible(planned, application, slot, cause)
-                room = placement.LOADING_MAX - slot.rule.expected_loading
-                fitting = [n for n in names if n in hosts and planned.host(n).loading <= room]
-                failed = hosts_to_avoid(slot, cause)
-                fitting = [n for n in fitting if n not in failed] or fitting
-                move = placement.pending_move(slot)
-                if move is not None and move.address in fitting:
-                    fitting = [move.address]
-                strategy = forced or placement.strategy_of(planned, application, cause)
-                if (name := placement.best_host(planned, strategy, fitting)) is None:
-                    break
-                layout[slot.namespec] = name
-                planned = planned.with_runs(name, slot.rule, 1)
-            else:
-                return layout
-        return {}
-
-    @cached_property
-    def _vacated(self) -> Cluster:
-        """The cluster without the loading that these programs use or have reserved."""
-        cluster = self._cluster
-        for slot in self._slots:
-            for name in {slot.reserved_on, *(run.address for run in slot.live_runs)} - {""}:
-                cluster = cluster.with_runs(name, slot.rule, -1)
-        return cluster
-
-    # --- reservations ----------------------------------------------------------------------
-
-    def reserve(self, outcomes: Sequence[Outcome]) -> Iterator[Outcome]:
-        """Reserve loading for the programs that wait for their turn, once the home is in use."""
-        cluster = self._cluster
-        live = [outcome.own_status for outcome in outcomes if outcome.slot.live_runs]
-        # A new home is chosen by the loadings, so a reservation there could reverse that choice.
-        places = {self.place_of(name) for each in outcomes for name in each.slot.home or ()}
-        is_resumed = not live and places == {self._record.home} and self._has_begun()
-        has_begun = is_resumed or not all(status.is_ending for status in live)
-        may_add = self._may_reserve_more()
-        # A program must not take the capacity of one that it waits for, so those come first.
-        for outcome in sorted(outcomes, key=lambda each: each.slot.wait_order):
-            slot = outcome.slot
-            name = ""
-            state = outcome.status.state
-            is_waiting = state in (State.WAITING, State.STARTABLE) and not slot.live_runs
-            if has_begun and is_waiting and slot.home and (may_add or slot.reserved_on):
-                name = next_attempt(cluster, self._application, slot).host or ""
-            if name != slot.reserved_on:
-                cluster = cluster.with_runs(slot.reserved_on, slot.rule, -1)
-                cluster = cluster.with_runs(name, slot.rule, 1)
-                yield replace(outcome, slot=replace(slot, reserved_on=name))
-
-    def _may_reserve_more(self) -> bool:
-        """Return whether programs that have no reservation may get one now.
-
-        A reservation can take the capacity that a required program of another application needs. It
-        is then released, and must not be made again before that program has started.
-        """
-        has_new_run = any(
-            slot.run is not None and slot.run.phase is Phase.PENDING and slot.run != before.run
-            for before, slot in zip(self._application.slots, self._slots, strict=True)
-        )
-        unmet = (each for slot in self._slots if not slot.live_runs for each in slot.unmet_outside)
-        return has_new_run or not any(each.is_expected for each in unmet)
-
-    # --- conflicts -------------------------------------------------------------------------
-
     def conflict_order(self, copy: RunRecord) -> tuple[int, int, str]:
         """Return a sort key for a copy's place. INFANTICIDE keeps the first, and SENICIDE the last.
 
@@ -372,29 +149,259 @@ class Unit:
             for run in slot.active_runs
             if self.place_of(run.address) == place
         }
-        sign = 1 if self._cluster.conciliation_strategy is ConciliationStrategy.SENICIDE else -1
-        return sign * len(started_ms), min(filter(None, started_ms.values()), default=0), place
+        oldest_ms = min(filter(None, started_ms.values()), default=0)
 
-    def strays(self, kept: Sequence[Slot], cause: Cause) -> list[Slot]:
-        """Return the programs whose only copy is outside the place that a strategy has chosen.
+        if self._cluster.conciliation_strategy is ConciliationStrategy.SENICIDE:
+            return len(started_ms), oldest_ms, place
+        return -len(started_ms), oldest_ms, place
 
-        They restart there if all of them can, because one that stays would keep the application
-        split. `kept` are the programs that still run after the stops of the duplicates.
+    # --- restricting the programs to a place -----------------------------------------------
+
+    def confined_to(self, place: str) -> list[Slot]:
+        """Return the programs, each restricted to the hosts of a place."""
+        hosts = self.hosts_at(place)
+
+        # If no host there has ever listed a program, it is not known what the place defines.
+        omitted: set[str] = set()
+        if place in self._places() or any(map(self._cluster.is_reporting, hosts)):
+            omitted = self._omitted(hosts)
+
+        return [
+            replace(slot, home=hosts, is_omitted=slot.namespec in omitted) for slot in self._slots
+        ]
+
+    def in_layout(self, layout: Layout) -> list[Slot]:
+        """Return the programs, each restricted to its host in the result of `choose`."""
+        if not layout:
+            return self.without_home()
+
+        place = self.place_of(next(iter(layout.values())))
+        slots = []
+        for slot in self.confined_to(place):
+            if slot.namespec in layout:
+                slot = replace(slot, home=(layout[slot.namespec],))
+            slots.append(slot)
+        return slots
+
+    def without_home(self) -> list[Slot]:
+        """Return the programs with no host open to them, and with what each host lacks."""
+        lacking = {}
+        for hosts in self._places().values():
+            undefined = {
+                slot.namespec
+                for slot in self._slots
+                if _is_sequenced(slot) and not _is_defined(slot, hosts)
+            }
+            lacking.update(dict.fromkeys(hosts, tuple(sorted(undefined - self._omitted(hosts)))))
+        return [replace(slot, home=(), lacking=lacking) for slot in self._slots]
+
+    def for_request(self, names: Collection[str], cause: Cause) -> list[Slot]:
+        """Return the programs that a command starts or restarts, restricted to their next home."""
+        others = (slot for slot in self._slots if slot.namespec not in names)
+        if places := Homes(self._cluster, self._application, others).occupied():
+            confined = self.confined_to(places[0])
+        else:
+            confined = self.in_layout(self.choose(dict.fromkeys(names, cause)))
+        return [slot for slot in confined if slot.namespec in names]
+
+    def _omitted(self, hosts: Collection[str]) -> set[str]:
+        """Return the programs without which the application runs in the place with these hosts.
+
+        Under `failover` each place's own definition of the group counts, so hosts may differ.
         """
-        choose = max if cause.strategy == ConciliationStrategy.SENICIDE else min
-        *_, home = choose(self.conflict_order(run) for slot in kept for run in slot.active_runs)
-        hosts = self._hosts_at(home)
-        outside = [s for s in kept if not any(run.address in hosts for run in s.active_runs)]
-        starts = {slot.namespec: cause for slot in outside}
-        fits = Unit(self._cluster, self._application, outside)._lay_out(outside, starts, hosts)
-        can_restart = all(_can_restart(self._cluster, slot) for slot in outside)
-        return outside if can_restart and len(fits) == len(outside) else []
+        defined_pools = {slot.pool for slot in self._slots if _is_defined(slot, hosts)}
+
+        omitted = set()
+        for slot in self._slots:
+            if not slot.rule.has_failover or _is_defined(slot, hosts):
+                continue
+            if slot.desired.is_unwanted or not self._is_needed(slot, defined_pools):
+                omitted.add(slot.namespec)
+        return omitted
+
+    def _is_needed(self, slot: Slot, defined_pools: Collection[str]) -> bool:
+        """Return whether a place that does not define a program cannot simply omit it."""
+        # Its rule names its hosts, so it is not the place's definition that leaves it out.
+        if slot.rule.addresses != self._application.rule.addresses:
+            return True
+
+        # A host may have a lower `numprocs`, but needs one process of each required program.
+        if not slot.rule.required or slot.pool in defined_pools:
+            return False
+        return not placement.is_removed(self._cluster, slot)
+
+    # --- choosing a home -------------------------------------------------------------------
+
+    def choose(self, starts: Starts) -> Layout:
+        """Return the layout in the best place that has room for all sequenced programs, or {}."""
+        needed = [slot for slot in self._slots if slot.namespec in starts or _is_sequenced(slot)]
+        places = self._allowed_places(starts)
+
+        # Hosts that are late are waited for only if no place qualifies without them.
+        for may_be_late in (False, True):
+            layouts = {}
+            for place, hosts in places.items():
+                if not may_be_late:
+                    hosts = [name for name in hosts if self._cluster.host(name).accepts_starts]
+                if layout := self.lay_out(needed, starts, hosts):
+                    layouts[place] = layout
+            if layouts:
+                return layouts[self._best_place(max(starts.values()), layouts)]
+        return {}
+
+    def choose_for_start(self, starts: Starts) -> Layout:
+        """Do the same as `choose`, but leave out the pinned programs if no place fits all.
+
+        A program that the application can do without must not keep the others down.
+        """
+        if layout := self.choose(starts):
+            return layout
+
+        main = []
+        others = []
+        for slot in self._slots:
+            if _is_sequenced(slot) and not self.is_pinned(slot):
+                main.append(slot)
+            else:
+                others.append(slot)
+
+        # The reservations of the others follow from this choice, so they must not influence it.
+        cluster = Homes(self._cluster, self._application, others)._vacated
+        return Homes(cluster, self._application, main).choose(starts)
+
+    def _allowed_places(self, starts: Starts) -> dict[str, list[str]]:
+        """Return the places with their hosts, without those that LOCAL or an update rules out."""
+        allowed = set()
+        for slot in self._slots:
+            if slot.namespec not in starts:
+                continue
+            unconfined = replace(slot, home=None)
+            cause = starts[slot.namespec]
+            if host := placement.local_host(self._cluster, self._application, unconfined, cause):
+                allowed.add(self.place_of(host))
+
+        places = self._places()
+        if not allowed:
+            return places
+        return {place: hosts for place, hosts in places.items() if place in allowed}
+
+    def _best_place(self, cause: Cause, layouts: Mapping[str, Layout]) -> str:
+        """Return the best of the places in which the programs fit."""
+        places = self._without_failed_homes(layouts)
+        for place in self._preferred_places(cause):
+            if place in places:
+                return place
+
+        strategy = placement.strategy_of(self._cluster, self._application, cause)
+        if self._application.rule.distribution is Distribution.SINGLE_NODE:
+            strategy = _BY_NODE.get(strategy, strategy)
+
+        # The strategy chooses among the places that omit the fewest programs.
+        most_programs = max(len(layouts[place]) for place in places)
+        complete = [layouts[place] for place in places if len(layouts[place]) == most_programs]
+        hosts = (min(layout.values()) for layout in complete)
+        chosen = placement.best_host(self._vacated, strategy, hosts)
+        assert chosen is not None, "each of the places has a program"
+        return self.place_of(chosen)
+
+    def _without_failed_homes(self, places: Collection[str]) -> list[str]:
+        """Return the places that have not failed in the current pass, or else the last resort."""
+        failed = self.failed_homes()
+        untried = [place for place in places if place not in failed]
+        if untried:
+            return untried
+
+        # All have failed, so the application goes where it last worked, or stays where it is.
+        if self._record.fallback in places:
+            return [self._record.fallback]
+        if self._record.home in places:
+            return [self._record.home]
+        return list(places)
+
+    def _preferred_places(self, cause: Cause) -> list[str]:
+        """Return the places that take precedence over the starting strategy, the best first."""
+        # An operator has named a host.
+        moves = sorted(filter(None, map(placement.pending_move, self._slots)), reverse=True)
+        preferred = [self.place_of(move.address) for move in moves]
+
+        # An init job may have prepared its host, for example by mounting a disk.
+        preferred += [self.place_of(job.address) for job in self.completed_jobs()]
+
+        # The programs may have data in the previous home. The strategy chooses again only if an
+        # operator has named one, or has started an application without `failover`.
+        is_new_start = cause.kind in _START_COMMANDS and not self._application.rule.failover
+        if not cause.strategy and not is_new_start:
+            preferred.append(self._record.home)
+            if self.failed_homes():
+                preferred.append(self._record.fallback)
+        return preferred
+
+    # --- fitting the programs into one place -----------------------------------------------
+
+    def lay_out(self, slots: Sequence[Slot], starts: Starts, hosts: Collection[str]) -> Layout:
+        """Distribute programs over the hosts of one place; return {} if they do not all fit."""
+        omitted = self._omitted(hosts)
+        usable = tuple(self.usable(hosts))
+        members = [replace(slot, home=usable) for slot in slots if slot.namespec not in omitted]
+
+        in_start_order = sorted(members, key=lambda slot: slot.rule.start_sequence)
+        if layout := self._place_in_turn(in_start_order, starts, strategy=None):
+            return layout
+
+        # On a node, the small programs may have left no host with room for a large one.
+        largest_first = sorted(members, key=lambda slot: -slot.rule.expected_loading)
+        return self._place_in_turn(largest_first, starts, strategy=StartingStrategy.CONFIG)
+
+    def _place_in_turn(
+        self, slots: Sequence[Slot], starts: Starts, strategy: StartingStrategy | None
+    ) -> Layout:
+        """Give each program a host of its `home`, by `strategy` or else by its own strategy."""
+        cluster = self._vacated
+        layout = {}
+        for slot in slots:
+            cause = starts.get(slot.namespec) or max(starts.values())
+            candidates = slot.candidates
+            if slot.namespec in starts:
+                candidates = placement.eligible(cluster, self._application, slot, cause)
+
+            hosts = _best_fitting(cluster, slot, cause, candidates)
+            applied = strategy or placement.strategy_of(cluster, self._application, cause)
+            host = placement.best_host(cluster, applied, hosts)
+            if host is None:
+                return {}
+
+            layout[slot.namespec] = host
+            cluster = cluster.with_runs(host, slot.rule, 1)
+        return layout
+
+    @cached_property
+    def _vacated(self) -> Cluster:
+        """The cluster without the loading that these programs use or have reserved."""
+        cluster = self._cluster
+        for slot in self._slots:
+            for name in {slot.reserved_on, *(run.address for run in slot.live_runs)} - {""}:
+                cluster = cluster.with_runs(name, slot.rule, -1)
+        return cluster
 
 
-def _can_restart(cluster: Cluster, slot: Slot) -> bool:
-    """Return whether a running program can be stopped now, and would be started again."""
-    is_held = slot.desired.is_disabled or slot.unmet or slot.rule.wait_exit
-    return not is_held and all(cluster.is_reporting(run.address) for run in slot.live_runs)
+def _best_fitting(
+    cluster: Cluster, slot: Slot, cause: Cause, candidates: Sequence[str]
+) -> list[str]:
+    """Return the hosts in a program's `home` among which the starting strategy chooses."""
+    home = slot.home or ()
+    loading_max = placement.LOADING_MAX - slot.rule.expected_loading
+    fitting = [
+        name for name in candidates if name in home and cluster.host(name).loading <= loading_max
+    ]
+
+    # Another host of the node is tried before the one on which the program has failed.
+    failed = hosts_to_avoid(slot, cause)
+    fitting = [name for name in fitting if name not in failed] or fitting
+
+    move = placement.pending_move(slot)
+    if move is not None and move.address in fitting:
+        return [move.address]
+    return fitting
 
 
 def _is_defined(slot: Slot, hosts: Collection[str]) -> bool:
@@ -402,10 +409,6 @@ def _is_defined(slot: Slot, hosts: Collection[str]) -> bool:
 
 
 def _is_sequenced(slot: Slot) -> bool:
+    """Return whether a start of the application includes a program, so a home needs room for it."""
     is_deleted = slot.run is not None and not slot.candidates  # its record outlasts it
     return slot.rule.start_sequence > 0 and not is_deleted and not slot.desired.is_surplus
-
-
-def _usable(cluster: Cluster, names: Iterable[str]) -> list[str]:
-    hosts = ((name, cluster.host(name)) for name in names if cluster.host(name).drain is None)
-    return [name for name, host in hosts if host.accepts_starts or host.state is HostState.LATE]

@@ -20,6 +20,7 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.domain.immutable import immutable, replace
 from supvisors.domain.model import (
+    FAILED_HEALTH,
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
@@ -146,6 +147,7 @@ class Cluster:
 
     def with_runs(self, name: str, rule: ProcessRule, count: int) -> Cluster:
         """Return the cluster after `Host.with_runs` for one host, without copying the others."""
+        # The copy is a ChainMap of the changed hosts and the original mapping.
         hosts = self.hosts
         changed, others = hosts.maps if isinstance(hosts, ChainMap) else ({}, hosts)
         if name in hosts:
@@ -264,6 +266,11 @@ class Slot:
         return self.run if self.run is not None and self.run.phase is Phase.COMPLETED else None
 
     @property
+    def is_serving(self) -> bool:
+        """Whether it has an active run. A floating address alone serves no client."""
+        return self.active_run is not None and self.kind is not ProgramKind.FLOATING_ADDRESS
+
+    @property
     def unmet_outside(self) -> list[Unmet]:
         """The unmet entries that belong to other applications."""
         application = self.namespec.partition(":")[0]
@@ -300,8 +307,11 @@ class Slot:
     def reported(self, record: RunRecord) -> Run | None:
         """Return the host's own report of the execution that `record` describes, or None."""
         report = self.reports.get(record.address)
-        run = report.run if report is not None else None
-        is_same = run and (run.incarnation, run.run_id) == (record.incarnation, record.run_id)
+        if report is None or report.run is None:
+            return None
+
+        run = report.run
+        is_same = run.incarnation == record.incarnation and run.run_id == record.run_id
         return run if is_same else None
 
     @property
@@ -311,9 +321,11 @@ class Slot:
 
     def is_left_unhealthy(self, now_s: float) -> bool:
         """Return whether the program is UNHEALTHY on a host that has given up on restarting it."""
-        reported = self.active_run and self.reported(self.active_run)
-        if not reported or reported.health is not HealthState.UNHEALTHY:
+        run = self.active_run
+        reported = self.reported(run) if run is not None else None
+        if reported is None or reported.health is not HealthState.UNHEALTHY:
             return False
+
         is_recent = now_s < self.changed_s + STABLE_S  # after that, the host restarts it again
         return self.rule.is_service and reported.failures >= HOST_FAILURES_MAX and is_recent
 
@@ -322,9 +334,9 @@ class Slot:
 
         A `wait_exit` job must complete. Later restarts within the run do not change the result.
         """
-        return run.phase is Phase.COMPLETED or (
-            run.has_started and not run.awaits_readiness and not self.rule.wait_exit
-        )
+        if run.phase is Phase.COMPLETED:
+            return True
+        return run.has_started and not run.awaits_readiness and not self.rule.wait_exit
 
 
 @immutable
@@ -349,22 +361,30 @@ class Application:
 class State(StrEnum):
     """The current state of a slot (a single-instance program, or one replica)."""
 
+    #: It should not run, and does not.
     STOPPED = "stopped"
+    #: By `supervisorctl stop`, or by the conciliation strategy STOP.
     STOPPED_BY_OPERATOR = "stopped_by_operator"
     DISABLED = "disabled"
     #: A replica that its host is not expected to run, or a program that no host has any more.
     ABSENT = "absent"
+    #: It has started and passed its readiness check, or it has completed.
     READY = "ready"
     #: It runs, and a rolling restart, a drain or a move will stop it when its turn comes.
     OUTDATED = "outdated"
+    #: It is down, is being retried, or has missed a deadline. No other program waits for it.
     FAILED = "failed"
+    #: No host fits.
     UNSCHEDULABLE = "unschedulable"
+    #: A required earlier program, or an entry of its `requires`, is down.
     BLOCKED = "blocked_by_failure"
 
+    #: It stops when its turn in the stop sequence comes.
     STOPPING = "stopping"
     #: Its run is ending, without regard to the stop sequence.
     RELOCATING = "relocating"
     WAITING = "waiting_for_dependency"
+    #: It gets a run as soon as the limits on pending runs allow.
     STARTABLE = "startable"
     STARTING = "starting"
 
@@ -375,6 +395,8 @@ IN_PROGRESS: Final = frozenset(
 UNSETTLED: Final = IN_PROGRESS | {State.OUTDATED}
 BEING_STOPPED: Final = frozenset({State.STOPPING, State.RELOCATING})
 FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
+#: The states of a program that should run but does not, and for which nothing is in progress.
+DOWN_FOR_NOW: Final = FAILURES | {State.DISABLED}
 
 
 class Reason(StrEnum):
@@ -470,7 +492,7 @@ class Command:
 
 
 @immutable
-class Outcome:
+class SlotOutcome:
     """The result of `reconcile()` for one program or replica: its status and its commands.
 
     Attributes:
@@ -488,6 +510,24 @@ class Outcome:
         """Whether a rolling restart waits to see that the program's new run keeps working."""
         return self.status.state is State.READY and self.status.deadline_s is not None
 
+    @property
+    def is_outdated_and_late(self) -> bool:
+        """Whether its run waits to be replaced, and has never become ready."""
+        run = self.slot.run
+        is_outdated = self.status.state is State.OUTDATED
+        return is_outdated and run is not None and not self.slot.is_ready(run)
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the program works, or is not meant to run."""
+        state = self.own_status.state
+        if state in FAILURES or state in IN_PROGRESS:
+            return False
+
+        run = self.slot.run
+        reported = self.slot.reported(run) if run is not None else None
+        return reported is None or reported.health not in FAILED_HEALTH
+
 
 @immutable
 class Result:
@@ -498,6 +538,6 @@ class Result:
     """
 
     record: ApplicationRecord
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[SlotOutcome, ...]
     endings: tuple[Cause, ...] = ()
     deadline_s: float | None = None

@@ -1,411 +1,176 @@
-"""Decides when a whole application moves to other hosts. `next_move()` has all the cases.
+"""Decides every move: when a running program leaves its host, or an application leaves its home.
 
-A move interrupts healthy programs and leaves their data behind. A program's failure therefore moves
-a colocated application in *passes*, each of which tries every other home once.
+A move interrupts healthy programs and leaves their data behind, so each needs one of these reasons.
+Other modules call the four functions below and carry out the result, but add no case of their own.
+
+`replacement_status()`: one running program moves.
+
+1. An operator has moved it, its host is drained, or its supervisord has died.
+2. It is a service that stays UNHEALTHY, and an untried host has become available.
+
+`Moves.next_move()`: the whole application moves, in a new round that repeats its init jobs.
+
+3. Its slow programs have stopped for case 4 or 5.
+4. It is colocated, and a program that it needs keeps failing in the home.
+5. All its running programs must leave for case 1, or it is colocated and one of them must.
+6. The loss, shutdown or reboot of a host has ended its last process.
+7. It is colocated, and would start on another host than its completed init job.
+
+`keeps_home_while_down()`: a colocated application without a running program starts elsewhere.
+
+8. Its home has become unusable or full, or a new start has not begun there yet.
+
+`strays_after_conflict()`: programs of a colocated application follow the others.
+
+9. A conciliation strategy has kept the copies of the others in another place.
+
+A single program that is down is not moved. It just starts again, where `attempts.py` decides.
+
+Terms:
+
+    evacuation     A move for a drain or a dead supervisord. Unlike the others, it can be cancelled.
+    slow programs  Those that stop first and have a long `stopwaitsecs`, such as a busy worker.
+                   They stop before the round begins, while the record has `leaving`.
+    pass           One series of moves for case 4, which tries every other home once.
+    unproven       A program that has not worked yet in the home to which it has just moved.
+    fallback       The home in which the application last worked.
+
+`move_history.py` keeps the last three up to date in the application's record.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.apart import Occupancy
-from supvisors.core.reconciler.homes import Unit
+from supvisors.core.reconciler.attempts import BACK_OFF_S, hosts_to_avoid, next_attempt
+from supvisors.core.reconciler.failures import (
+    has_failed_on_host,
+    host_end_cause,
+    is_ended_by_host,
+    is_retried,
+)
+from supvisors.core.reconciler.homes import Homes, Starts
 from supvisors.core.reconciler.model import (
-    FAILURES,
+    AWAITS_HOST,
     IN_PROGRESS,
     Application,
     Cluster,
-    Outcome,
     Reason,
     Slot,
+    SlotOutcome,
     State,
     Status,
 )
-from supvisors.core.reconciler.observe import (
+from supvisors.core.reconciler.placement import Obstacle, local_host, obstacle, place
+from supvisors.core.reconciler.runs import (
+    current_runs,
+    drain_of,
     is_final,
+    is_moved_away,
     is_stopped_by_operator,
-    is_superseded,
-    observe,
-)
-from supvisors.core.reconciler.placement import Obstacle, obstacle, place
-from supvisors.core.reconciler.status import (
-    BACK_OFF_S,
-    HOST_ENDS,
-    delayed_replacement,
-    has_failed_on_host,
-    host_end_cause,
-    is_retried,
-    next_attempt,
-    relocation_cause,
+    restart_cause,
     while_stopping,
 )
-from supvisors.domain.immutable import replace
-from supvisors.domain.model import FAILED_HEALTH, START_ALLOWANCE_S
-from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, STABLE_S, Phase, ProgramKind
+from supvisors.domain.immutable import immutable, replace
+from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, Phase
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
-#: A new home is proven for a program that has worked there for this long.
-TRIAL_S: Final = 30
 #: The first and the longest pause between two passes that interrupt healthy programs.
 PASS_PAUSE_S: Final = 600
 PASS_PAUSE_MAX_S: Final = 86_400
 
 
-class Moves:
-    """The decisions about the hosts of one application, given the own status of each program.
+# --- one running program (cases 1 and 2) ---------------------------------------------------
 
-    Attributes:
-        current: the assigned runs that no restart has superseded, each with its outcome.
+
+def replacement_status(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Status | None:
+    """Return the status of an active run that should be replaced, or None if it can stay.
+
+    The status is OUTDATED if the run stops when its turn comes, and READY with a reason if it
+    cannot be replaced. A rolling restart replaces a run in the same way as a move does.
     """
-
-    def __init__(self, cluster: Cluster, application: Application, outcomes: list[Outcome]) -> None:
-        self._cluster = cluster
-        self._application = application
-        self._record = application.record
-        self._outcomes = outcomes
-        self._slots = [outcome.slot for outcome in outcomes]
-        self._unit = Unit(cluster, application, self._slots)
-        runs = ((outcome, run) for outcome in outcomes if (run := outcome.slot.run))
-        self.current = [(o, run) for o, run in runs if not is_superseded(application, o.slot, run)]
-
-    def next_move(self, *, is_down: bool) -> ApplicationRecord | None:
-        """Return the application's record with the cause for moving it now, or None if it stays.
-
-        If that record has `leaving`, only the slow programs stop for now. `is_down` means that the
-        application has no live process, and is not merely between an init job and a program.
-        """
-        is_colocated = self._application.rule.is_colocated
-        is_halted = any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
-        if is_halted and not (is_colocated and self._unit.occupied()):
+    cause = restart_cause(application, slot, run) or _cause_to_leave(
+        cluster, application, slot, run
+    )
+    if cause is None:
+        cause = _cause_to_leave_unhealthy(cluster, application, slot, run)
+        if cause is None:
             return None
-        if is_colocated and not is_halted and not any(map(_ties_to_home, self._slots)):
-            if (leaving := self._leaving()) and not self._slow_programs(leaving):
-                return replace(self._record, cause=leaving, leaving=None)
-            for failed, run in () if leaving else self._failures():
-                is_vital = failed.slot.rule.required or self._has_no_service(failed.slot, run)
-                is_on_trial = failed.slot.namespec in self._record.unproven
-                if not is_vital and not is_on_trial:
-                    continue  # it is retried in place
-                if moved := self._leave_home(failed, run, is_vital=is_vital):
-                    return moved
-            cause = None if leaving else self._evacuation()
-            if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
-                return replace(self._record, cause=cause, leaving=cause)
-        cause = (is_down and self._lost_host()) or self._evacuation() or self._job_left_behind()
-        return replace(self._record, cause=cause, leaving=None) if cause else None
+    elif not _has_next_host(cluster, application, slot, cause):
+        only_host = local_host(cluster, application, slot, cause)
+        return Status(State.READY, Reason.NO_HOST_FITS, only_host, cause)
 
-    def _leaving(self) -> Cause | None:
-        """Return the cause for which the slow programs are stopping, unless the move is cancelled.
+    return _postponed_status(cluster, slot, run, cause) or Status(State.OUTDATED, cause=cause)
 
-        An evacuation is cancelled if the host recovers or is undrained, or the next home is lost.
-        """
-        cause = self._record.leaving
-        if cause is None or any(map(_ties_to_home, self._slots)):
-            return None
-        if cause.kind not in EVACUATIONS:
-            return cause
-        if not any(slot.active_run for slot in self._slots):
-            host = self._cluster.host(cause.address)
-            return cause if host.drain or not host.accepts_starts else None
-        departure = self._departure()
-        is_possible = departure is not None and departure.state is State.OUTDATED
-        return cause if is_possible else None
 
-    # --- failures of programs --------------------------------------------------------------
-
-    def _failures(self) -> Iterator[tuple[Outcome, RunRecord]]:
-        """Yield the programs that have failed in the home, and that the master would retry."""
-        for outcome, run in self.current:
-            slot = outcome.slot
-            status = outcome.own_status
-            is_old = self._cluster.predates_rules(run) or run.generation < slot.desired.generation
-            if is_old or run.address not in (slot.home or ()):
-                continue
-            if (status.cause.at_a_time and not run.is_retry) or not is_retried(slot, status.cause):
-                continue
-            # A failed start has no back-off while there is another home to try.
-            cannot_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
-            if (cannot_start or _is_due(status)) and has_failed_on_host(slot, run):
-                # `failed_hosts` is empty once all hosts of a node have been tried.
-                if not next_attempt(self._cluster, self._application, slot).failed_hosts:
-                    yield outcome, run
-            elif status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
-                yield outcome, run
-            elif status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
-                yield outcome, run
-            elif slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_host(slot):
-                yield outcome, run
-
-    def _has_untried_host(self, slot: Slot) -> bool:
-        """Return whether a host is available on which a program's check has not failed yet."""
-        tried = slot.assignment.unhealthy_hosts if slot.assignment else ()
-        obstacles = (obstacle(self._cluster, slot, name, tried) for name in slot.candidates)
-        return Obstacle.NOT_HOME in obstacles
-
-    def _has_no_service(self, failed: Slot, run: RunRecord) -> bool:
-        """Return whether no service works because of a failure, and not of an operator's stop."""
-        attempts = failed.assignment.restart_attempts if failed.assignment else 0
-        was_working = run.has_started or run.cause.kind is CauseKind.CRASH
-        is_new = self._unit.failed_homes() or (was_working and attempts < HOST_FAILURES_MAX)
-        has_stopped = any(_is_stopped(s) for s in self._slots if s.rule.start_order < math.inf)
-        return not any(map(_may_work, self._outcomes)) and bool(is_new or not has_stopped)
-
-    def _leave_home(
-        self, failed: Outcome, run: RunRecord, *, is_vital: bool
-    ) -> ApplicationRecord | None:
-        """Return the record for a move to the next home of a pass, or None to retry in place.
-
-        Only for a vital program does the application return to its fallback, or begin another pass.
-        """
-        name = failed.slot.namespec
-        cause = Cause(kind=CauseKind.HOME_FAILED, subject=name, address=run.address)
-        home = self._unit.place_of(run.address)
-        starts = {s.namespec: cause for s in self._slots if s.live_runs or s is failed.slot}
-        has_worked = name not in self._record.unproven or (not is_vital and self._works())
-        record = replace(
-            self._record,
-            cause=cause,
-            leaving=cause if self._slow_programs(cause) else None,
-            failed_homes=tuple(dict.fromkeys((*self._unit.failed_homes(), home))),
-            failed_at=self._cluster.timestamp,
-            fallback=home if has_worked else self._record.fallback,
-        )
-        options = [record]
-        if is_vital and _is_due(failed.own_status) and (pause_s := self._paused_s()):
-            options.append(replace(record, failed_homes=(home,), pause_s=pause_s))
-        for each in options:
-            moved = replace(self._application, record=replace(each, round=record.round + 1))
-            layout = Unit(self._cluster, moved, self._slots).choose(starts)
-            if name not in layout or (not is_vital and starts.keys() - layout.keys()):
-                continue  # that home would omit the failed program, or a healthy one
-            target = self._unit.place_of(layout[name])
-            if target not in each.failed_homes or (is_vital and home != target == each.fallback):
-                return each
+def _cause_to_leave(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Cause | None:
+    """Return the move, drain or dead supervisord for which a run must leave its host (case 1)."""
+    # A replica belongs to its host, and the other two would not start again.
+    if slot.replica or slot.desired.is_disabled or not application.is_managed:
         return None
 
-    def _slow_programs(self, cause: Cause) -> list[Slot]:
-        """Return the slow programs that come first in the stop order, while any of them is alive.
+    if is_moved_away(slot, run):
+        return slot.desired.move
 
-        They stop before the move begins, so that a failed program is retried in the meantime, and
-        an evacuation can still be cancelled.
-        """
-        quick = [s for s in self._slots if s.live_runs and s.stop_wait_s <= SLOW_STOP_S]
-        quick += (slot for slot in self._slots if slot.namespec == cause.subject)
-        limit = max((slot.stop_order for slot in quick), default=())
-        slow = [slot for slot in self._slots if slot.stop_order > limit and slot.rule.has_failover]
-        return slow if any(slot.live_runs for slot in slow) else []
+    # A program that was started by hand on a drained host may stay, but not a service that fails:
+    # a drained host counts no failures, so it would restart the service forever. An optional one
+    # must still not take a colocated application with it.
+    is_failing_service = slot.rule.is_service and run.failures > 0
+    may_take_others = slot.rule.required or not application.rule.is_colocated
+    if drain := drain_of(cluster, run, even_if_manual=is_failing_service and may_take_others):
+        return drain
 
-    def _works(self) -> bool:
-        return all(_is_healthy(each) for each in self._outcomes if each.slot.rule.required)
+    # Its supervisord has died, so nothing would restart it there.
+    if cluster.host(run.address).is_abandoned and slot.rule.is_restarted:
+        return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
+    return None
 
-    def _paused_s(self) -> int:
-        """Return the pause before the next pass once it is over, and until then 0."""
-        one_shots = (slot for slot in self._slots if slot.rule.is_service and slot.completed_run)
-        since_s = [slot.changed_s for slot in (*filter(_is_serving, self._slots), *one_shots)]
-        if not since_s:  # a move disturbs nothing, so the program's back-off was the pause
-            return min(max(2 * self._record.pause_s, 2), int(BACK_OFF_S[-1]))
-        pause_s = min(max(2 * self._record.pause_s, PASS_PAUSE_S), PASS_PAUSE_MAX_S)
-        return pause_s if self._cluster.now_s >= min(since_s) + pause_s else 0
 
-    # --- the memory of moves ---------------------------------------------------------------
-
-    def placement(self) -> tuple[ApplicationRecord, float | None]:
-        """Return the record without the trials and passes that are over, and its next change."""
-        record = self._with_home() if self._application.rule.is_colocated else self._record
-        if record.leaving:
-            record = replace(record, leaving=self._leaving())
-        if not record.fallback:
-            return record, None
-        now_s = self._cluster.now_s
-        healthy = [each.slot for each in self._outcomes if _is_healthy(each)]
-        stable_s = math.inf
-        if any(map(_is_just_updated, self._application.slots, self._slots)):
-            stable_s = now_s
-        elif self._works():
-            first_s = min((s.changed_s for s in healthy if _is_serving(s)), default=math.inf)
-            stable_s = max([first_s, *(s.changed_s for s in healthy if s.rule.required)]) + STABLE_S
-        trial_ends_s = {slot.namespec: slot.changed_s + _trial_s(slot) for slot in healthy}
-        proven_s = {n: min(stable_s, trial_ends_s.get(n, math.inf)) for n in record.unproven}
-        record = replace(record, unproven=tuple(n for n, s in proven_s.items() if now_s < s))
-        if record.failed_homes and (now_s >= stable_s or not self._unit.failed_homes()):
-            record = replace(record, failed_homes=(), failed_at=0, pause_s=0, leaving=None)
-        if not record.failed_homes and not record.unproven:
-            return replace(record, fallback=""), None
-        times_s = (stable_s, *proven_s.values())
-        return record, min((s for s in times_s if now_s < s < math.inf), default=None)
-
-    def _with_home(self) -> ApplicationRecord:
-        """Store a new home together with its first run, and begin the trial that follows a move."""
-        record = self._record
-        is_active = any(slot.active_run for slot in self._slots)
-        if not is_active or (home := self._unit.occupied()[0]) == record.home:
-            return record
-
-        def is_tested(slot: Slot) -> bool:
-            last = observe(self._cluster, self._application, slot).assignment
-            was_failing = last and (last.restart_attempts or has_failed_on_host(slot, last.run))
-            is_excused = was_failing and slot.namespec not in record.unproven
-            return slot.rule.required or (slot.rule.infers_required and not is_excused)
-
-        fallback = record.fallback if record.failed_homes else record.home
-        is_new = record.home and home != fallback
-        before = (slot for slot in self._application.slots if is_new and slot.rule.is_restarted)
-        unproven = tuple(slot.namespec for slot in before if is_tested(slot))
-        return replace(record, home=home, unproven=unproven, fallback=fallback)
-
-    # --- hosts that are lost or drained ----------------------------------------------------
-
-    def _lost_host(self) -> Cause | None:
-        """Return the cause for an ordered failover, if a host has ended the last live process."""
-        if any(_restarts_in_place(self._cluster, outcome, run) for outcome, run in self.current):
-            return None
-        for outcome, run in self.current:
-            is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
-            is_startable = outcome.own_status.state is State.STARTABLE
-            if is_ended_by_host and is_startable and is_final(outcome.slot, run):
-                return host_end_cause(self._cluster, outcome.slot, run)
+def _cause_to_leave_unhealthy(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Cause | None:
+    """Return a cause if a service was left UNHEALTHY, and another host can now take it (case 2)."""
+    assignment = slot.assignment
+    if assignment is None or not slot.is_left_unhealthy(cluster.now_s) or slot.desired.is_disabled:
         return None
 
-    def _job_left_behind(self) -> Cause | None:
-        """Return a cause if a colocated application would start away from a completed init job."""
-        homes = (o.slot.home for o in self._outcomes if o.own_status.state is State.STARTABLE)
-        if (home := next(homes, None)) and not self._unit.occupied():
-            for job in self._unit.completed_jobs():
-                if self._unit.place_of(job.address) != self._unit.place_of(home[0]):
-                    return Cause(kind=CauseKind.HOME_CHANGED, address=job.address)
+    # A standby that cannot start it must neither interrupt it repeatedly nor leave it down.
+    if assignment.restart_attempts or slot.rule.restart_limit == 0:
         return None
 
-    def _evacuation(self) -> Cause | None:
-        """Return the drain, move or dead supervisord for which all running programs leave now."""
-        application = self._application
-        live = [outcome.own_status for outcome in self._outcomes if outcome.slot.live_runs]
-        is_busy = application.moving_application or any(each.state in IN_PROGRESS for each in live)
-        if is_busy or not live or application.rule.is_spread:
-            return None
-        if application.rule.is_colocated:
-            return next((s.cause for s in live if s.reason is Reason.APPLICATION_MOVES), None)
-        is_all = all(s.state is State.OUTDATED and s.cause.kind in EVACUATIONS for s in live)
-        if not is_all or any(each.own_status.state in IN_PROGRESS for each in self._outcomes):
-            return None
-        moved = [
-            each.slot
-            for each in self._outcomes
-            if each.slot.live_runs
-            or (each.own_status.reason is Reason.COMPLETED and each.slot.rule.start_sequence > 0)
-        ]
-        return live[0].cause if all_fit(self._cluster, application, moved, live[0].cause) else None
-
-    def departing(self) -> Iterator[Outcome]:
-        """Yield new outcomes for the programs of a colocated application that must leave."""
-        if status := self._departure():
-            fits = status.reason is not Reason.NO_HOST_FITS
-            slots = self._slots if fits else self._unit.in_layout({})
-            for slot, each in zip(slots, self._outcomes, strict=True):
-                is_late = each.status.reason is Reason.NOT_READY and status.state is State.OUTDATED
-                is_running = slot.live_runs and each.status.state in (State.READY, State.OUTDATED)
-                yield Outcome(slot, status, status) if is_running or is_late else each
-        if (cause := self._leaving()) and (slow := self._slow_programs(cause)):
-            awaited = next(slot.namespec for slot in slow if slot.live_runs)
-            waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, awaited, cause)
-            for each in self._outcomes:
-                state = each.status.state
-                is_up = each.slot.live_runs and state not in (State.STOPPING, State.WAITING)
-                if (is_up or state is State.STARTABLE) and each.slot in slow:
-                    status = while_stopping(self._cluster, each.slot, waiting)
-                    yield Outcome(each.slot, status, status)
-
-    def _departure(self) -> Status | None:
-        """Return OUTDATED if an application must leave its home and can, or READY if it cannot."""
-        cluster = self._cluster
-        live = [(slot, run) for slot in self._slots if (run := slot.active_run)]
-        # A start by hand must not strand the programs that a drain has already stopped.
-        stranded = {o.status.cause for o in self._outcomes if o.status.state is State.UNSCHEDULABLE}
-        drains = (cluster.host(run.address).drain for slot, run in live if slot.rule.has_failover)
-        causes = [drain for drain in drains if drain and drain in stranded]
-        for slot, run in live:
-            if cause := relocation_cause(cluster, self._application, slot, run):
-                is_within = self._unit.place_of(run.address) == self._unit.place_of(cause.address)
-                causes += [] if cause.kind is CauseKind.MOVE and is_within else [cause]
-        cause = max(causes, default=None)
-        # Without a command, a program whose failure strategy does not move it keeps the others.
-        if cause is None or (cause.kind is CauseKind.SUPERVISORD_DIED and len(causes) < len(live)):
-            return None
-        for slot, _ in live:
-            if slot.desired.is_disabled:
-                return Status(State.READY, Reason.OTHER_DISABLED, slot.namespec, cause)
-        hosts = self._unit.choose({slot.namespec: cause for slot, _ in live}).values()
-        # A host that is only late delays a move, but does not cancel one that has begun.
-        is_late = not all(cluster.host(name).accepts_starts for name in hosts)
-        is_ready = hosts and (self._record.leaving or not is_late)
-        if not is_ready or (cause.kind is CauseKind.MOVE and cause.address not in hosts):
-            return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
-        delays = filter(None, (delayed_replacement(cluster, s, run, cause) for s, run in live))
-        moving = Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
-        return min(delays, key=lambda s: (s.state is State.OUTDATED, s.reason), default=moving)
+    cause = Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
+    tried = (run.address, *assignment.unhealthy_hosts)
+    return cause if place(cluster, application, slot, cause, tried) else None
 
 
-def _is_due(status: Status) -> bool:
-    is_placed = status.state in (State.STARTABLE, State.UNSCHEDULABLE)
-    return is_placed or status.reason is Reason.APPLICATION_RESTARTS
+def _has_next_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> bool:
+    """Return whether a program could start again. For `move`, only the named host will do."""
+    host = place(cluster, application, slot, cause, hosts_to_avoid(slot, cause))
+    if cause.kind is CauseKind.MOVE:
+        return host == cause.address
+    return host is not None
 
 
-def _is_stopped(slot: Slot) -> bool:
-    return slot.desired.is_stopped or bool(slot.run and is_stopped_by_operator(slot, slot.run))
+def _postponed_status(cluster: Cluster, slot: Slot, run: RunRecord, cause: Cause) -> Status | None:
+    """Return the status of a run that should be replaced but cannot be stopped now, or None."""
+    # It could not start again without its requirement. A command waits only for one that is coming.
+    if (unmet := slot.first_unmet) is not None:
+        state = State.OUTDATED if unmet.is_expected else State.READY
+        return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
 
-
-def _ties_to_home(slot: Slot) -> bool:
-    """Return whether a program is required but was stopped, or runs but could not start again."""
-    is_held = slot.desired.is_disabled or slot.unmet_outside
-    return bool((slot.rule.required and _is_stopped(slot)) or (slot.live_runs and is_held))
-
-
-def _is_serving(slot: Slot) -> bool:
-    return slot.active_run is not None and slot.kind is not ProgramKind.FLOATING_ADDRESS
-
-
-def _may_work(outcome: Outcome) -> bool:
-    """Return whether a program runs, or is about to start and has not failed on its host."""
-    slot = outcome.slot
-    has_failed = slot.run is not None and has_failed_on_host(slot, slot.run)
-    is_coming = outcome.own_status.state in IN_PROGRESS and not has_failed and not slot.unmet
-    return _is_serving(slot) or is_coming
-
-
-def _is_healthy(outcome: Outcome) -> bool:
-    """Return whether a program works, or is not meant to run."""
-    slot = outcome.slot
-    reported = slot.run and slot.reported(slot.run)
-    has_failed_check = reported and reported.health in FAILED_HEALTH
-    return outcome.own_status.state not in FAILURES | IN_PROGRESS and not has_failed_check
-
-
-def _trial_s(slot: Slot) -> int:
-    """Return the length of a program's trial, in which its liveness check has time to fail."""
-    if (check := slot.rule.liveness) is None:
-        return TRIAL_S
-    attempts_s = check.failures * (check.period_s + check.timeout_s)
-    return TRIAL_S + (check.within_s or START_ALLOWANCE_S) + attempts_s
-
-
-def _is_just_updated(before: Slot, slot: Slot) -> bool:
-    return bool(slot.run and slot.run.phase is Phase.STOPPED_BY_UPDATE and slot.run != before.run)
-
-
-def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bool:
-    """Return whether a crashed program will start again on a host that has not been lost.
-
-    Such a program is only down for a moment, so its application has not lost its last process.
-    """
-    host = cluster.host(run.address)
-    status = outcome.own_status
-    is_due = status.state in IN_PROGRESS or status.reason is Reason.BACK_OFF
-    is_repaired = is_due and status.cause.kind in (CauseKind.CRASH, CauseKind.AUTORESTART)
-    is_available = host.accepts_starts and host.drain is None
-    return is_repaired and is_available and host.incarnation == run.incarnation
+    if not cluster.is_reporting(run.address):
+        return Status(State.OUTDATED, Reason.HOST_UNREACHABLE, run.address, cause)
+    return None
 
 
 def all_fit(
@@ -414,10 +179,601 @@ def all_fit(
     """Return whether there are hosts for all of these programs at once."""
     occupancy = Occupancy(cluster, application.slots)
     for slot in slots:
-        name = place(cluster, application, occupancy.apply(slot), cause)
-        if name is None or slot.desired.is_disabled:
+        host = place(cluster, application, occupancy.apply(slot), cause)
+        if host is None or slot.desired.is_disabled:
             return False
+
+        # A job needs a host too, but has released its capacity when the later programs start.
         if not slot.completed_run:
-            cluster = cluster.with_runs(name, slot.rule, 1)
-            occupancy.add(slot, name)
+            cluster = cluster.with_runs(host, slot.rule, 1)
+            occupancy.add(slot, host)
     return True
+
+
+# --- the whole application (cases 3 to 7) --------------------------------------------------
+
+
+@immutable
+class Move:
+    """The decision that an application moves.
+
+    Attributes:
+        record: the application's record, with what it remembers about a failed home.
+        awaits_slow_programs: only these stop for now. Otherwise the round begins at once.
+    """
+
+    cause: Cause
+    record: ApplicationRecord
+    awaits_slow_programs: bool = False
+
+
+class Moves:
+    """The decisions about the hosts of one application, given the own status of each program."""
+
+    def __init__(
+        self, cluster: Cluster, application: Application, outcomes: Sequence[SlotOutcome]
+    ) -> None:
+        self._cluster = cluster
+        self._application = application
+        self._record = application.record
+        self._outcomes = outcomes
+        self._slots = [outcome.slot for outcome in outcomes]
+        self._homes = Homes(cluster, application, self._slots)
+
+    def next_move(self, *, is_down: bool, is_restarting: bool) -> Move | None:
+        """Return the move that begins now, or None if the application stays.
+
+        Args:
+            is_down: it has no live process, and is not merely between an init job and a program.
+            is_restarting: a round begins anyway, for example for RESTART_APPLICATION.
+        """
+        if self._cluster.ending is not None:
+            return None
+
+        move = self._first_move(is_down=is_down)
+        if move is None or not is_restarting:
+            return move
+
+        # A restart chooses the hosts again by itself, but would not avoid a failed home. It stops
+        # all programs anyway, so the move need not wait for the slow ones.
+        if move.cause.kind is CauseKind.HOME_FAILED:
+            return replace(move, awaits_slow_programs=False)
+        return None
+
+    def _first_move(self, *, is_down: bool) -> Move | None:
+        is_colocated = self._application.rule.is_colocated
+        is_halted = any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
+
+        # A halted application stays down. Only programs that still run in a home can be evacuated.
+        if is_halted and not (is_colocated and self._homes.occupied()):
+            return None
+
+        # Cases 3 and 4, and the beginning of case 5 if there are slow programs.
+        if is_colocated and not is_halted and (move := self._move_from_home()):
+            return move
+
+        # Case 6: the loss of a host has ended its last process.
+        if is_down and (cause := self._lost_host()):
+            return Move(cause, self._record)
+
+        # Case 5: its host was drained, its supervisord has died, or an operator has moved it.
+        if cause := self._cause_to_leave_together():
+            return Move(cause, self._record)
+
+        # Case 7: it would start on another host than its completed init job.
+        if cause := self._job_left_behind():
+            return Move(cause, self._record)
+        return None
+
+    def _move_from_home(self) -> Move | None:
+        """Return those moves of a colocated application that begin with its slow programs."""
+        if any(map(_ties_to_home, self._slots)):
+            return None
+
+        # Case 3: the move was decided earlier, and goes ahead once the slow programs have ended.
+        if cause := self.leaving():
+            return None if self._slow_programs(cause) else Move(cause, self._record)
+
+        # Case 4: a program keeps failing.
+        for outcome, run in current_runs(self._application, self._outcomes):
+            if self._has_failed_in_home(outcome, run) and (move := self._move_for(outcome, run)):
+                return move
+
+        # Case 5: during a drain, the server keeps serving while a worker finishes its job.
+        cause = self._cause_to_leave_together()
+        if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
+            return Move(cause, self._record, awaits_slow_programs=True)
+        return None
+
+    # --- case 3: slow programs -------------------------------------------------------------
+
+    def leaving(self) -> Cause | None:
+        """Return why the slow programs are stopping, or None if that move is cancelled."""
+        cause = self._record.leaving
+        if cause is None or any(map(_ties_to_home, self._slots)):
+            return None
+
+        # A move for a failure goes ahead, even if a retry has succeeded in the meantime.
+        if cause.kind not in EVACUATIONS:
+            return cause
+
+        # An evacuation is cancelled if its host has recovered or was undrained.
+        if not any(slot.active_run for slot in self._slots):
+            host = self._cluster.host(cause.address)
+            return cause if host.drain or not host.accepts_starts else None
+
+        # While programs still run, it is also cancelled if the next home is lost.
+        status = self._status_for_leaving_home()
+        return cause if status is not None and status.state is State.OUTDATED else None
+
+    def _slow_programs(self, cause: Cause) -> list[Slot]:
+        """Return the slow programs that come first in the stop order, while any of them is alive.
+
+        They stop before the round begins, so that a failed program is retried in the meantime, and
+        an evacuation can still be cancelled.
+        """
+        # The round itself stops the quick programs, and so ends the retries of the failed one.
+        first_in_round: tuple[float, ...] = ()
+        for slot in self._slots:
+            is_quick = slot.live_runs and slot.stop_wait_s <= SLOW_STOP_S
+            if is_quick or slot.namespec == cause.subject:
+                first_in_round = max(first_in_round, slot.stop_order)
+
+        slow = [
+            slot
+            for slot in self._slots
+            if slot.rule.has_failover and slot.stop_order > first_in_round
+        ]
+        return slow if any(slot.live_runs for slot in slow) else []
+
+    def slow_program_outcomes(self) -> list[SlotOutcome]:
+        """Return new outcomes that stop the slow programs before a move, and keep them down."""
+        cause = self.leaving()
+        if cause is None or not (slow := self._slow_programs(cause)):
+            return []
+
+        awaited = next(slot.namespec for slot in slow if slot.live_runs)
+        waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, awaited, cause)
+
+        changed = []
+        for outcome in self._outcomes:
+            slot = outcome.slot
+            state = outcome.status.state
+            is_up = slot.live_runs and state not in (State.STOPPING, State.WAITING)
+            if (is_up or state is State.STARTABLE) and slot in slow:
+                status = while_stopping(self._cluster, slot, waiting)
+                changed.append(SlotOutcome(slot, status, status))
+        return changed
+
+    # --- case 4: a program keeps failing ---------------------------------------------------
+
+    def _has_failed_in_home(self, outcome: SlotOutcome, run: RunRecord) -> bool:
+        """Return whether a program has failed in a way for which the home may be to blame."""
+        slot = outcome.slot
+        status = outcome.own_status
+
+        # New rules or an operator's start have followed the failure.
+        if self._cluster.predates_rules(run) or run.generation < slot.desired.generation:
+            return False
+
+        # The run was elsewhere, or the master does not try this program again.
+        if run.address not in (slot.home or ()) or not is_retried(slot, status.cause):
+            return False
+
+        # A rolling restart keeps the home. Only the retries after its failure may leave it.
+        if status.cause.at_a_time and not run.is_retry:
+            return False
+
+        # It could not start, or has failed three times in a row and its back-off is over. On a
+        # node, the other hosts are tried first; `failed_hosts` is empty once they have been.
+        cannot_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
+        if (cannot_start or _is_due(status)) and has_failed_on_host(slot, run):
+            return not next_attempt(self._cluster, self._application, slot).failed_hosts
+
+        # It has missed its readiness deadline directly after a move.
+        if status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
+            return True
+
+        # It is down, and its supervisord hangs, so it cannot start there.
+        if status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
+            return True
+
+        # It has stayed UNHEALTHY for lack of a standby, and one has become available.
+        return slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_standby(slot)
+
+    def _has_untried_standby(self, slot: Slot) -> bool:
+        """Return whether a host is available on which a program's check has not failed yet."""
+        tried = slot.assignment.unhealthy_hosts if slot.assignment else ()
+        obstacles = (obstacle(self._cluster, slot, name, tried) for name in slot.candidates)
+        return Obstacle.NOT_HOME in obstacles
+
+    def _move_for(self, failed: SlotOutcome, run: RunRecord) -> Move | None:
+        """Return the move for a program that has failed in the home, or None to retry in place."""
+        slot = failed.slot
+        is_needed = slot.rule.required or self._has_no_working_service(slot, run)
+        is_unproven = slot.namespec in self._record.unproven
+
+        # A mailer that keeps crashing must not take the healthy shop around the hosts. Only if it
+        # has worked before the last move is the new home a likely cause.
+        if not is_needed and not is_unproven:
+            return None
+
+        # The home becomes the fallback if the application has worked there. An optional program
+        # that never did does not count against it.
+        home = self._homes.place_of(run.address)
+        has_worked = not is_unproven or (not is_needed and required_programs_work(self._outcomes))
+        record = replace(
+            self._record,
+            failed_homes=tuple(dict.fromkeys((*self._homes.failed_homes(), home))),
+            failed_at=self._cluster.timestamp,
+            fallback=home if has_worked else self._record.fallback,
+        )
+        cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=run.address)
+        move = Move(cause, record, awaits_slow_programs=bool(self._slow_programs(cause)))
+
+        # The current pass has another home.
+        if self._has_next_home(move, is_needed=is_needed):
+            return move
+
+        # It has none. Only a needed program begins another pass, and not one that is merely LATE,
+        # because it may only be slow.
+        if not is_needed or not _is_due(failed.own_status):
+            return None
+
+        pause_s = self._elapsed_pause_s()
+        if pause_s is None:
+            return None
+        move = replace(move, record=replace(record, failed_homes=(home,), pause_s=pause_s))
+        return move if self._has_next_home(move, is_needed=is_needed) else None
+
+    def _has_no_working_service(self, failed: Slot, run: RunRecord) -> bool:
+        """Return whether no service works because of a failure, and not of an operator's stop."""
+        if any(map(_may_work, self._outcomes)):
+            return False
+
+        sequenced = (slot for slot in self._slots if slot.rule.start_order < math.inf)
+        if not any(map(_is_stopped, sequenced)):
+            return True
+
+        # An operator has stopped the healthy services. That must not move the application for a
+        # program that has been broken all along, so only a new failure counts, and its pass.
+        attempts = failed.assignment.restart_attempts if failed.assignment else 0
+        was_working = run.has_started or run.cause.kind is CauseKind.CRASH
+        is_new_failure = was_working and attempts < HOST_FAILURES_MAX
+        return is_new_failure or bool(self._homes.failed_homes())
+
+    def _has_next_home(self, move: Move, *, is_needed: bool) -> bool:
+        """Return whether the round for a failure would take the application to a better home."""
+        failed_name = move.cause.subject
+        record = move.record
+
+        starts = {
+            slot.namespec: move.cause
+            for slot in self._slots
+            if slot.live_runs or slot.namespec == failed_name
+        }
+        moved = replace(self._application, record=replace(record, round=record.round + 1))
+        layout = Homes(self._cluster, moved, self._slots).choose(starts)
+        if failed_name not in layout:
+            return False
+
+        # A failing worker must not take the application to a host that lacks the healthy store.
+        if not is_needed and starts.keys() - layout.keys():
+            return False
+
+        target = self._homes.place_of(layout[failed_name])
+        is_untried = target not in record.failed_homes
+        is_elsewhere = target != self._homes.place_of(move.cause.address)
+        returns_to_fallback = is_elsewhere and target == record.fallback
+        return is_untried or (is_needed and returns_to_fallback)
+
+    def _elapsed_pause_s(self) -> int | None:
+        """Return the pause before the next pass if it is over, or None while it lasts."""
+        doubled_s = 2 * self._record.pause_s
+
+        # A move interrupts the programs that run, and repeats completed one-shot programs.
+        disturbed = [
+            slot
+            for slot in self._slots
+            if slot.is_serving or (slot.rule.is_service and slot.completed_run)
+        ]
+
+        # If there are none, the back-off of the failed program was the pause.
+        if not disturbed:
+            return min(max(doubled_s, 2), int(BACK_OFF_S[-1]))
+
+        pause_s = min(max(doubled_s, PASS_PAUSE_S), PASS_PAUSE_MAX_S)
+        undisturbed_since_s = min(slot.changed_s for slot in disturbed)
+        return pause_s if self._cluster.now_s >= undisturbed_since_s + pause_s else None
+
+    # --- case 5: drains, dead supervisords and the command `move` --------------------------
+
+    def _cause_to_leave_together(self) -> Cause | None:
+        """Return the drain, move or dead supervisord for which all running programs leave now."""
+        application = self._application
+        live = [outcome.own_status for outcome in self._outcomes if outcome.slot.live_runs]
+
+        # The programs of a `spread` application move one by one.
+        if not live or application.rule.is_spread:
+            return None
+
+        # A drain moves one application at a time, and lets a start or stop finish first.
+        if application.moving_application or any(status.state in IN_PROGRESS for status in live):
+            return None
+
+        # `home_leaving_outcomes()` has already found out whether it must leave, and can.
+        if application.rule.is_colocated:
+            causes = (status.cause for status in live if status.reason is Reason.APPLICATION_MOVES)
+            return next(causes, None)
+
+        # Any other application moves as a whole if nothing of it stays behind, so that its init
+        # jobs run first. Otherwise its programs move one by one, as far as they fit.
+        for status in live:
+            if status.state is not State.OUTDATED or status.cause.kind not in EVACUATIONS:
+                return None
+        if any(outcome.own_status.state in IN_PROGRESS for outcome in self._outcomes):
+            return None
+
+        cause = live[0].cause
+        restarted = [outcome.slot for outcome in self._outcomes if _runs_in_next_round(outcome)]
+        return cause if all_fit(self._cluster, application, restarted, cause) else None
+
+    def home_leaving_outcomes(self) -> list[SlotOutcome]:
+        """Return new outcomes for the programs of a colocated application that must leave its home.
+
+        No program is stopped alone to take it out of the home. All running ones get the same
+        status, and keep running until `next_move()` begins the round.
+        """
+        status = self._status_for_leaving_home()
+        if status is None:
+            return []
+
+        # The slots record what each other host lacks, so that `why` can explain it.
+        slots = self._slots
+        if status.reason is Reason.NO_HOST_FITS:
+            slots = self._homes.without_home()
+
+        changed = []
+        for slot, outcome in zip(slots, self._outcomes, strict=True):
+            is_running = slot.live_runs and outcome.status.state in (State.READY, State.OUTDATED)
+            is_late = outcome.status.reason is Reason.NOT_READY
+            if is_running or (is_late and status.state is State.OUTDATED):
+                changed.append(SlotOutcome(slot, status, status))
+        return changed
+
+    def _status_for_leaving_home(self) -> Status | None:
+        """Return OUTDATED if it must leave its home and can, READY if it cannot, otherwise None."""
+        active = [(slot, run) for slot in self._slots if (run := slot.active_run)]
+        cause = self._cause_to_leave_home(active)
+        if cause is None:
+            return None
+
+        # A disabled program could not start in the next home.
+        for slot, _ in active:
+            if slot.desired.is_disabled:
+                return Status(State.READY, Reason.OTHER_DISABLED, slot.namespec, cause)
+
+        if not self._has_home_for(cause, [slot for slot, _ in active]):
+            return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
+
+        # If several programs postpone the move, the status must not depend on their order.
+        postponed = [
+            status
+            for slot, run in active
+            if (status := _postponed_status(self._cluster, slot, run, cause))
+        ]
+        if postponed:
+            return min(postponed, key=lambda each: (each.state is State.OUTDATED, each.reason))
+        return Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
+
+    def _cause_to_leave_home(self, active: Sequence[tuple[Slot, RunRecord]]) -> Cause | None:
+        """Return the latest cause for which one of the active runs must leave the home, or None."""
+        causes = []
+        for slot, run in active:
+            # A program that was started by hand after a drain may normally stay. It must not keep
+            # the application there while the programs that the drain has stopped cannot start.
+            drain = self._cluster.host(run.address).drain
+            if drain and slot.rule.has_failover and self._has_stranded_program(drain):
+                causes.append(drain)
+
+            cause = _cause_to_leave(self._cluster, self._application, slot, run)
+            if cause is None:
+                continue
+
+            # A move to another host of the same node concerns only that program.
+            is_within = self._homes.place_of(run.address) == self._homes.place_of(cause.address)
+            if cause.kind is CauseKind.MOVE and is_within:
+                continue
+            causes.append(cause)
+
+        if not causes:
+            return None
+
+        # Without a command, a program whose failure strategy does not move it keeps the others.
+        latest = max(causes)
+        if latest.kind is CauseKind.SUPERVISORD_DIED and len(causes) < len(active):
+            return None
+        return latest
+
+    def _has_stranded_program(self, drain: Cause) -> bool:
+        statuses = (outcome.status for outcome in self._outcomes)
+        return any(each.state is State.UNSCHEDULABLE and each.cause == drain for each in statuses)
+
+    def _has_home_for(self, cause: Cause, slots: Sequence[Slot]) -> bool:
+        """Return whether these running programs could start in another home now."""
+        hosts = self._homes.choose({slot.namespec: cause for slot in slots}).values()
+        if not hosts:
+            return False
+        if cause.kind is CauseKind.MOVE and cause.address not in hosts:
+            return False
+
+        # A host that is only late delays a move, but does not cancel one that has begun.
+        has_begun = self._record.leaving is not None
+        return has_begun or all(self._cluster.host(name).accepts_starts for name in hosts)
+
+    # --- cases 6 and 7: the application is down --------------------------------------------
+
+    def _lost_host(self) -> Cause | None:
+        """Return the cause for a failover in start order, if a host has ended a program."""
+        current = current_runs(self._application, self._outcomes)
+        if any(_restarts_in_place(self._cluster, outcome, run) for outcome, run in current):
+            return None
+
+        # At least one program must be able to start again, or the init jobs would run for nothing.
+        for outcome, run in current:
+            is_startable = outcome.own_status.state is State.STARTABLE
+            if is_ended_by_host(run) and is_startable and is_final(outcome.slot, run):
+                return host_end_cause(self._cluster, outcome.slot, run)
+        return None
+
+    def _job_left_behind(self) -> Cause | None:
+        """Return a cause if a colocated application would start away from a completed init job."""
+        startable = (each for each in self._outcomes if each.own_status.state is State.STARTABLE)
+        first = next(startable, None)
+        if first is None or not first.slot.home or self._homes.occupied():
+            return None
+
+        next_home = self._homes.place_of(first.slot.home[0])
+        for job in self._homes.completed_jobs():
+            if self._homes.place_of(job.address) != next_home:
+                return Cause(kind=CauseKind.HOME_CHANGED, address=job.address)
+        return None
+
+
+def required_programs_work(outcomes: Sequence[SlotOutcome]) -> bool:
+    """Return whether each required program works, or is not meant to run."""
+    return all(outcome.is_healthy for outcome in outcomes if outcome.slot.rule.required)
+
+
+def _ties_to_home(slot: Slot) -> bool:
+    """Return whether a program forbids cases 3 and 4 for its application."""
+    # An operator has stopped the database, so the host is not to blame if the server fails.
+    if slot.rule.required and _is_stopped(slot):
+        return True
+
+    # It runs, but could not start in the next home.
+    return bool(slot.live_runs and (slot.desired.is_disabled or slot.unmet_outside))
+
+
+def _is_stopped(slot: Slot) -> bool:
+    if slot.desired.is_stopped:
+        return True
+    return slot.run is not None and is_stopped_by_operator(slot, slot.run)
+
+
+def _is_due(status: Status) -> bool:
+    """Return whether a program that is down has no back-off left to wait for."""
+    if status.state in (State.STARTABLE, State.UNSCHEDULABLE):
+        return True
+    return status.reason is Reason.APPLICATION_RESTARTS
+
+
+def _may_work(outcome: SlotOutcome) -> bool:
+    """Return whether a program runs, or is about to start and has not failed on its host."""
+    slot = outcome.slot
+    if slot.is_serving:
+        return True
+
+    has_failed = slot.run is not None and has_failed_on_host(slot, slot.run)
+    return outcome.own_status.state in IN_PROGRESS and not has_failed and not slot.unmet
+
+
+def _runs_in_next_round(outcome: SlotOutcome) -> bool:
+    is_completed = outcome.own_status.reason is Reason.COMPLETED
+    return bool(outcome.slot.live_runs) or (is_completed and outcome.slot.rule.start_sequence > 0)
+
+
+def _restarts_in_place(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -> bool:
+    """Return whether a crashed program will start again on a host that has not been lost.
+
+    Such a program is only down for a moment, so its application has not lost its last process.
+    """
+    status = outcome.own_status
+    is_coming = status.state in IN_PROGRESS or status.reason is Reason.BACK_OFF
+    if not is_coming or status.cause.kind not in (CauseKind.CRASH, CauseKind.AUTORESTART):
+        return False
+
+    host = cluster.host(run.address)
+    return host.accepts_starts and host.drain is None and host.incarnation == run.incarnation
+
+
+# --- a colocated application that is down (case 8) -----------------------------------------
+
+
+def keeps_home_while_down(
+    application: Application,
+    homes: Homes,
+    slots: Sequence[Slot],
+    *,
+    starts: Starts,
+    statuses: Sequence[Status],
+) -> bool:
+    """Return whether a colocated application without a running program keeps its stored home.
+
+    Otherwise a home is chosen for its next start. That choice prefers the same home if it fits.
+
+    Args:
+        starts: the programs whose start is due, or in a back-off.
+        statuses: those of all other programs.
+    """
+    # A round or an operator's start has yet to begin.
+    if not homes.has_begun_in_home():
+        return False
+
+    # Nothing is due, or a program waits for an update or a report of that host.
+    if not starts or any(status.reason in AWAITS_HOST for status in statuses):
+        return True
+
+    # The home was lost or drained, for example during a back-off.
+    hosts = homes.usable(homes.hosts_at(application.record.home))
+    if not hosts:
+        return False
+
+    # The usual case, as after a crash or between two programs of a start sequence.
+    due = [slot for slot in slots if slot.namespec in starts]
+    if homes.lay_out(due, starts, hosts):
+        return True
+
+    # The home has become full. A failed start that is not retried still tries no second home.
+    has_failed = any(slot.run and slot.run.phase is Phase.START_FAILED for slot in due)
+    if has_failed and not any(is_retried(slot, starts[slot.namespec]) for slot in due):
+        return True
+    return not homes.choose_for_start(starts)
+
+
+# --- programs that a conflict has left behind (case 9) -------------------------------------
+
+
+def strays_after_conflict(
+    cluster: Cluster, application: Application, homes: Homes, kept: Sequence[Slot], cause: Cause
+) -> list[Slot]:
+    """Return the programs whose only copy is outside the place that a strategy has chosen.
+
+    They restart there if all of them can, because one that stays would keep the application split.
+
+    Args:
+        homes: of the programs as they were before the stops of the duplicates.
+        kept: the programs that still run after these stops.
+        cause: of these stops, with the strategy SENICIDE or INFANTICIDE.
+    """
+    if not kept:
+        return []
+
+    places = [homes.conflict_order(run) for slot in kept for run in slot.active_runs]
+    *_, home = max(places) if cause.strategy == ConciliationStrategy.SENICIDE else min(places)
+    hosts = homes.hosts_at(home)
+
+    strays = [slot for slot in kept if not any(run.address in hosts for run in slot.active_runs)]
+    if not all(_can_restart(cluster, slot) for slot in strays):
+        return []
+
+    starts = {slot.namespec: cause for slot in strays}
+    layout = Homes(cluster, application, strays).lay_out(strays, starts, hosts)
+    return strays if len(layout) == len(strays) else []
+
+
+def _can_restart(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether a running program can be stopped now, and would be started again."""
+    if slot.desired.is_disabled or slot.unmet or slot.rule.wait_exit:
+        return False
+    return all(cluster.is_reporting(run.address) for run in slot.live_runs)

@@ -1,16 +1,31 @@
-"""Steps 1 and 2 of `reconcile()`: updates where a program runs from the reports of its hosts."""
+"""Steps 1 and 2 of `reconcile()`: updates a slot's assignment from the reports of the hosts.
+
+Step 1 updates the runs that the assignment already has. Step 2 adopts the runs that hosts report
+and the assignment lacks, such as one that `supervisorctl start` has begun. One run is the
+*assigned* run; any others are duplicates, or old copies on lost hosts.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import place_of, unreported_start
+from supvisors.core.reconciler.runs import (
+    fenced_s,
+    is_moved_away,
+    is_same_run,
+    is_stopped_by_operator,
+    is_superseded,
+)
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import FAILED_HEALTH, ConciliationStrategy
+from supvisors.domain.model import FAILED_HEALTH
 from supvisors.domain.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
 
+#: The order in which a run passes through its phases. All ends rank as `_ENDING`, except that an
+#: update overrides an earlier end: the new definition of a crashed program may work.
 _PROGRESS: Final = {
     Phase.PENDING: 0,
     Phase.STARTING: 1,
@@ -18,6 +33,7 @@ _PROGRESS: Final = {
     Phase.STOPPED_BY_UPDATE: 4,
 }
 _ENDING: Final = 3
+#: The causes of the rounds that follow the loss, shutdown or reboot of a host.
 _FAILOVERS: Final = (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN, CauseKind.HOST_RETURNED)
 
 
@@ -26,56 +42,46 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     previous = slot.assignment
     if previous is None and not slot.reports:
         return slot
-    records = [previous.run, *previous.others] if previous is not None else []
-    updated = [_rejoin(cluster, application, r, _update(cluster, slot, r)) for r in records]
-    found = _unassigned_runs(cluster, application, slot, updated)
-    if previous is None:
-        if not found:
-            return slot
+
+    # Step 1: update the known runs. The assigned run comes first.
+    known = []
+    if previous is not None:
+        for record in (previous.run, *previous.others):
+            updated = _update(cluster, slot, record)
+            if record.is_presumed and updated.is_active:
+                updated = _after_survival(cluster, application, updated)
+            known.append(updated)
+
+    # Step 2: find the other runs, and decide which run is the assigned one.
+    found = _unknown_runs(cluster, application, slot, known)
+    if previous is not None:
+        assignment = _reassign(application, slot, previous, known, found)
+    elif found:
         run = max(found, key=lambda each: (each.is_active, each.is_alive, each.generation))
         assignment = Assignment(slot.namespec, slot.replica, run)
     else:
-        assignment = _adopt(application, slot, previous, updated, found)
-        is_restored = any(r.is_replaced and is_same_run(r, assignment.run) for r in updated)
-        if is_restored and updated[0].is_presumed:  # the old copy replaces its lost replacement
-            updated[0] = as_replaced(cluster, updated[0])
-    others = tuple(
-        each
-        for each in (*updated, *found)
-        if not is_same_run(each, assignment.run)
-        and (each.is_alive or (each.is_presumed and each.address in cluster.hosts))
-    )
-    if previous is not None and _is_replaced_by_local_stop(slot, previous, assignment.run):
-        cause = Cause(kind=CauseKind.MANUAL_STOP, address=assignment.run.address)
-        others = tuple(replace(each, stop_requested=cause) for each in others)
-    for each in (*updated, *found):
-        hosts = assignment.unhealthy_hosts
-        is_spent = each.was_unhealthy and each.failures >= HOST_FAILURES_MAX
-        if is_spent and each.generation >= slot.desired.generation and each.address not in hosts:
-            assignment = replace(assignment, unhealthy_hosts=(*hosts, each.address))
-    run = _end_probation(cluster, slot, _satisfy_commands(application, slot, assignment.run))
-    if run.is_retry and run.generation > assignment.run.generation:
-        # An operator's start takes over an attempt that is in progress.
-        assignment = _without_failures(replace(assignment, run=run, others=others))
-    elif run is not assignment.run or others != assignment.others:
-        assignment = replace(assignment, run=run, others=others)
-    return slot if assignment == previous else with_assignment(cluster, slot, assignment)
+        return slot
+
+    if found or len(known) > 1:
+        others = _other_runs(cluster, slot, assignment.run, known, found)
+        assignment = replace(assignment, others=others)
+
+    assignment = _with_unhealthy_hosts(slot, assignment, (*known, *found))
+    assignment = _with_progress(cluster, application, slot, assignment)
+    if assignment == previous:
+        return slot
+    return with_assignment(cluster, slot, assignment)
 
 
 def with_assignment(cluster: Cluster, slot: Slot, assignment: Assignment) -> Slot:
     """Return a slot with a changed assignment. Ten minutes of uptime have cleared its failures."""
     was_running = slot.run is not None and slot.run.phase is Phase.RUNNING
     was_stable = was_running and cluster.now_s >= slot.changed_s + STABLE_S
+
     # A process with more failures may have been UNHEALTHY all that time.
     if was_stable and assignment.run.failures <= HOST_FAILURES_MAX:
         assignment = _without_failures(assignment)
     return replace(slot, assignment=assignment, changed_s=cluster.now_s)
-
-
-def _end_probation(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
-    is_steady = run.probation_s and run == slot.run and run.is_active and slot.is_ready(run)
-    is_over = is_steady and cluster.now_s >= slot.changed_s + run.probation_s
-    return replace(run, probation_s=0) if is_over else run
 
 
 def _without_failures(assignment: Assignment) -> Assignment:
@@ -83,183 +89,188 @@ def _without_failures(assignment: Assignment) -> Assignment:
     return replace(assignment, run=run, restart_attempts=0, failed_hosts=(), unhealthy_hosts=())
 
 
-def is_superseded(application: Application, slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run must be replaced, because a restart was requested after it began."""
-    return run.generation < slot.desired.restart.timestamp or run.round < application.record.round
-
-
-def restart_cause(application: Application, slot: Slot, run: RunRecord) -> Cause | None:
-    """Return the round or the restart command that replaces a run, or None."""
-    if run.round < application.record.round:
-        return application.record.cause
-    return slot.desired.restart if is_superseded(application, slot, run) else None
-
-
-def is_final(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run is stopping or has ended, and no start has been requested since."""
-    return run.phase not in ACTIVE_PHASES and run.ended_at >= slot.desired.start.timestamp
-
-
-def is_stopped_by_operator(slot: Slot, run: RunRecord) -> bool:
-    """Return whether an operator stopped a run, so that it stays down until the next start."""
-    return is_operator_stop(run) and is_final(slot, run)
-
-
-def is_operator_stop(run: RunRecord) -> bool:
-    """Return whether a run was stopped with `supervisorctl` or by the conflict strategy STOP."""
-    cause = run.stop_requested
-    is_conciliated = cause is not None and cause.strategy == ConciliationStrategy.STOP
-    return run.phase is Phase.STOPPED_LOCALLY or is_conciliated
-
-
-def is_moved_away(slot: Slot, run: RunRecord) -> bool:
-    """Return whether an operator has requested a move to another host since a run started."""
-    move = slot.desired.move
-    return run.generation < move.timestamp and run.address != move.address
-
-
-def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
-    """Return the monotonic time by which a silent host has certainly stopped a program.
-
-    A host stops a program that has `self_fence` when it loses contact with the master. The result
-    is None for other programs, if the host reports, and if the caller is not the master.
-    """
-    host = cluster.host(run.address)
-    is_silent = run.is_alive and host.state is not HostState.REPORTING
-    if not run.self_fence_s or not is_silent or cluster.inherited_s is None:
-        return None
-    renewed_s = max(host.renewed_s, cluster.inherited_s)
-    return renewed_s + run.fence_wait_s
-
-
 # --- step 1: the known runs ----------------------------------------------------------------
 
 
 def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
+    """Return the record of a run after applying its host's report, or its host's silence."""
     host = cluster.host(record.address)
-    last = slot.reported(record) if host.is_gone or host.state is HostState.UNREACHABLE else None
-    if last is not None and record.is_alive and last.phase not in ACTIVE_PHASES:
-        record = _with_status(cluster, record, last)  # the end was reported, but not recorded
-    if record.self_fence_s and host.state is not HostState.REPORTING:
+    if host.state is not HostState.REPORTING:
+        return _update_on_silent_host(cluster, slot, record)
+
+    reported = slot.reported(record)
+    if reported is not None:
+        return _with_report(cluster, record, reported)
+
+    # The host does not report the run, which confirms an end that was only presumed.
+    if not record.is_alive:
+        return replace(record, is_presumed=False) if record.is_presumed else record
+
+    # The host has not received the start command yet.
+    report = slot.reports.get(record.address)
+    highest_run_id = report.highest_run_id if report is not None else 0
+    if host.incarnation == record.incarnation and highest_run_id < record.run_id:
+        return record
+
+    # The host has rebooted, or has used up the run's ID without beginning the run.
+    return _ended(cluster, record, Phase.LOST)
+
+
+def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
+    host = cluster.host(record.address)
+
+    # The host has reported the end, but no master has recorded it. A job that completed just
+    # before a shutdown would otherwise run again.
+    if record.is_alive and host.state is not HostState.LATE:
+        last = slot.reported(record)
+        if last is not None and last.phase not in ACTIVE_PHASES:
+            record = _with_report(cluster, record, last)
+
+    # A self-fenced run is over when its permit has expired, even if its host is not declared
+    # lost, and no earlier, even if it is.
+    if record.self_fence_s:
         deadline_s = fenced_s(cluster, record)
         if deadline_s is None or cluster.now_s < deadline_s:
             return record
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
-        return replace(_end(cluster, record, phase), is_presumed=True)
-    if host.is_gone and record.is_alive:
+        return replace(_ended(cluster, record, phase), is_presumed=True)
+
+    if record.is_alive and host.is_gone:
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
-        return replace(_end(cluster, record, phase), is_presumed=True)
-    if host.state is not HostState.REPORTING:
+        return replace(_ended(cluster, record, phase), is_presumed=True)
+
+    # The host is only late, or only its agent is down, so the program probably still runs.
+    return record
+
+
+def _ended(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
+    """Return a run's record marked as ended, although its host has not reported the end."""
+    if record.phase not in ACTIVE_PHASES:
+        return replace(record, is_alive=False)
+
+    if record.phase is Phase.PENDING:
+        phase = Phase.CANCELLED
+    return replace(record, phase=phase, is_alive=False, ended_at=cluster.timestamp)
+
+
+def _with_report(cluster: Cluster, record: RunRecord, reported: Run) -> RunRecord:
+    """Copy the reported status of a run into its record, unless the record has a later one."""
+    # A run that fails its checks before it has ever been ready has failed to start.
+    if reported.health in FAILED_HEALTH and not record.was_late:
+        is_still_starting = not _has_been_ready(reported) and not _has_been_ready(record)
+        if is_still_starting:
+            record = replace(record, was_late=True, ended_at=record.ended_at or cluster.timestamp)
+
+    # The host has restarted the process within the run. Recording that changes the assignment,
+    # so the uptime counts from now.
+    if reported.failures != record.failures and record.phase is Phase.RUNNING:
+        record = replace(record, failures=reported.failures)
+
+    # Any report overrides an end that the master has only concluded: a lost host may return with
+    # the run, and a delayed command may still begin a run that the master has given up.
+    is_concluded = record.is_presumed or record.phase is Phase.CANCELLED
+    if not is_concluded and _progress(reported) <= _progress(record):
         return record
-    if (run := slot.reported(record)) is not None:
-        return _with_status(cluster, record, run)
-    if not record.is_alive:
-        return replace(record, is_presumed=False) if record.is_presumed else record
-    report = slot.reports.get(record.address)
-    highest_run_id = report.highest_run_id if report is not None else 0
-    if host.incarnation == record.incarnation and highest_run_id < record.run_id:
-        return record  # the host has not received the command yet
-    return _end(cluster, record, Phase.LOST)
+
+    return replace(
+        record,
+        phase=reported.phase,
+        is_alive=reported.is_alive,
+        has_started=reported.has_started,
+        awaits_readiness=reported.awaits_readiness,
+        ended_at=_end_timestamp(cluster, record, reported),
+        is_presumed=False,
+        failures=reported.failures,
+        was_unhealthy=reported.was_unhealthy,
+    )
 
 
-def _rejoin(
-    cluster: Cluster, application: Application, before: RunRecord, run: RunRecord
-) -> RunRecord:
-    """Mark a run that survived the presumed loss of its host as current, so it is not stopped.
+def _progress(run: Run | RunRecord) -> tuple[int, bool, bool]:
+    """Return a value that only rises during the life of a run."""
+    return _PROGRESS.get(run.phase, _ENDING), not run.is_alive, _has_been_ready(run)
 
-    If a failover has already replaced the run, the two copies are treated as a conflict.
+
+def _has_been_ready(run: Run | RunRecord) -> bool:
+    """Return whether a run has been both RUNNING and past its readiness check."""
+    return run.has_started and not run.awaits_readiness
+
+
+def _end_timestamp(cluster: Cluster, record: RunRecord, reported: Run) -> int:
+    """Return the new `ended_at` of a run. Only a start with a later timestamp overrides the end."""
+    if reported.phase in ACTIVE_PHASES:
+        return 0
+    if reported.phase is record.phase:
+        return record.ended_at
+
+    # A `supervisorctl stop` may be reported after a start command that followed it, so its own
+    # timestamp counts. The limit keeps a clock that is ahead from overriding later starts.
+    if reported.phase is Phase.STOPPED_LOCALLY:
+        return min(reported.stopped_at, cluster.timestamp)
+    return cluster.timestamp
+
+
+def _after_survival(cluster: Cluster, application: Application, run: RunRecord) -> RunRecord:
+    """Return a run that was presumed lost, and that its returning host reports as active.
+
+    The failover of its application has begun a round, which would stop the run. The run joins that
+    round instead. If it has already been replaced, `conflicts.py` chooses one of the copies.
     """
     record = application.record
-    has_survived = before.is_presumed and run.is_active and run.round >= record.retry_round
-    if not has_survived or record.cause.kind not in _FAILOVERS:
+
+    # The application has restarted for another reason, which applies to this run too.
+    if run.round < record.retry_round or record.cause.kind not in _FAILOVERS:
         return run
+
+    # A colocated application already works in its new home, and must not be split.
     is_kept_together = application.rule.is_colocated and cluster.conciliation_strategy is None
     if is_kept_together and works_elsewhere(cluster, application, run.address):
-        return run  # the application has moved, and must not be split
+        return run
+
     return replace(run, round=record.round)
 
 
 def works_elsewhere(cluster: Cluster, application: Application, host: str) -> bool:
     """Return whether a program of a colocated application has started outside a host's place."""
-    home = place_of(cluster, application, host)
-    runs = (_update(cluster, slot, slot.run) for slot in application.slots if slot.run)
-    working = (run for run in runs if run.is_active and run.has_started and not run.was_late)
-    return any(place_of(cluster, application, run.address) != home for run in working)
+    place = place_of(cluster, application, host)
+    for slot in application.slots:
+        if slot.run is None:
+            continue
+
+        run = _update(cluster, slot, slot.run)
+        is_working = run.is_active and run.has_started and not run.was_late
+        if is_working and place_of(cluster, application, run.address) != place:
+            return True
+    return False
 
 
-def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
-    """Return a run's record marked as ended, although its host has not reported the end."""
-    if record.phase not in ACTIVE_PHASES:
-        return replace(record, is_alive=False)
-    phase = Phase.CANCELLED if record.phase is Phase.PENDING else phase
-    return replace(record, phase=phase, is_alive=False, ended_at=cluster.timestamp)
+# --- step 2: the runs that the assignment lacks --------------------------------------------
 
 
-def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
-    """Copy the reported status of a run, unless the table already has a later one."""
-    is_late = run.health in FAILED_HEALTH and _is_unproven(run) and _is_unproven(record)
-    if is_late and not record.was_late:
-        record = replace(record, was_late=True, ended_at=record.ended_at or cluster.timestamp)
-    if run.failures != record.failures and record.phase is Phase.RUNNING:
-        record = replace(record, failures=run.failures)  # so that `changed_s` restarts the uptime
-    reported = _PROGRESS.get(run.phase, _ENDING), not run.is_alive, not _is_unproven(run)
-    known = _PROGRESS.get(record.phase, _ENDING), not record.is_alive, not _is_unproven(record)
-    # A command that was delayed may still begin a run that the master has given up.
-    if reported <= known and not record.is_presumed and record.phase is not Phase.CANCELLED:
-        return record
-    if run.phase in ACTIVE_PHASES:
-        ended_at = 0
-    elif run.phase is record.phase:
-        ended_at = record.ended_at
-    elif run.phase is Phase.STOPPED_LOCALLY:
-        # The limit keeps a clock that is ahead from overriding starts that come later.
-        ended_at = min(run.stopped_at, cluster.timestamp)
-    else:
-        ended_at = cluster.timestamp
-    return replace(
-        record,
-        phase=run.phase,
-        is_alive=run.is_alive,
-        has_started=run.has_started,
-        awaits_readiness=run.awaits_readiness,
-        ended_at=ended_at,
-        is_presumed=False,
-        failures=run.failures,
-        was_unhealthy=run.was_unhealthy,
-    )
-
-
-def _is_unproven(run: Run | RunRecord) -> bool:
-    """Return whether a run has never been both RUNNING and past its readiness check."""
-    return run.awaits_readiness or not run.has_started
-
-
-# --- step 2: the other runs ----------------------------------------------------------------
-
-
-def _unassigned_runs(
-    cluster: Cluster, application: Application, slot: Slot, known: list[RunRecord]
+def _unknown_runs(
+    cluster: Cluster, application: Application, slot: Slot, known: Sequence[RunRecord]
 ) -> list[RunRecord]:
-    """Return the runs that hosts report and the master has not recorded, if alive or newer."""
+    """Return new records for the runs that hosts report and the master has not recorded."""
     found = []
-    for name, report in slot.reports.items():
-        host = cluster.host(name)
+    for host, report in slot.reports.items():
         run = report.run
-        is_current = host.state is HostState.REPORTING
-        if run is None or not (is_current or _is_last_report_of_start(cluster, slot, name, run)):
+        if run is None or _is_recorded(known, host, run):
             continue
-        on_host = [record for record in known if record.address == name]
-        if any(r.incarnation == run.incarnation and r.run_id >= run.run_id for r in on_host):
+        if not cluster.is_reporting(host) and not _is_last_report_of_start(
+            cluster, slot, host, run
+        ):
             continue
-        if run.is_alive or not known:
-            is_newer = True
-        elif known[0].address == name:
-            is_newer = run.incarnation in (known[0].incarnation, host.incarnation)
-        else:
-            is_newer = False
-        if is_newer or min(run.generation, slot.desired.generation) > known[0].generation:
-            found.append(_new_record(cluster, application, slot, name, run))
+        if run.is_alive or not known or _has_followed(cluster, slot, host, run, assigned=known[0]):
+            found.append(_new_record(cluster, application, slot, host, run))
     return found
+
+
+def _is_recorded(known: Sequence[RunRecord], host: str, run: Run) -> bool:
+    """Return whether the master knows a reported run, or a later one of the same supervisord."""
+    for record in known:
+        is_same_supervisord = record.address == host and record.incarnation == run.incarnation
+        if is_same_supervisord and record.run_id >= run.run_id:
+            return True
+    return False
 
 
 def _is_last_report_of_start(cluster: Cluster, slot: Slot, host: str, run: Run) -> bool:
@@ -271,29 +282,73 @@ def _is_last_report_of_start(cluster: Cluster, slot: Slot, host: str, run: Run) 
     return cluster.host(host).is_gone and is_same_start and unreported_start(slot) == host
 
 
+def _has_followed(
+    cluster: Cluster, slot: Slot, host: str, ended: Run, *, assigned: RunRecord
+) -> bool:
+    """Return whether a run that has ended is later than the assigned one.
+
+    Hosts keep reporting their last run, so most ended runs are just old.
+    """
+    # The host of the assigned run has run the program again, for example after a reboot.
+    current_incarnations = (assigned.incarnation, cluster.host(host).incarnation)
+    if host == assigned.address and ended.incarnation in current_incarnations:
+        return True
+
+    # The run has served a later command, such as `supervisorctl start` on another host.
+    return min(ended.generation, slot.desired.generation) > assigned.generation
+
+
 def _new_record(
     cluster: Cluster, application: Application, slot: Slot, host: str, run: Run
 ) -> RunRecord:
+    """Return the record of a reported run that this master has not assigned."""
     generation = min(run.generation, slot.desired.generation)
     round_ = application.record.round
     if run.origin is Origin.MASTER:
         cause = slot.desired.start
-        round_ = min(run.round, round_) if slot.assignment is not None else round_
+        # Without an assignment the table may have been lost, which must restart nothing.
+        if slot.assignment is not None:
+            round_ = min(run.round, round_)
     else:
         kind = CauseKind.MANUAL_START if run.origin is Origin.MANUAL else CauseKind.AUTOSTART
         timestamp = min(run.generation, cluster.timestamp) or cluster.timestamp
         cause = Cause(timestamp, kind, address=host)
-        # An unmanaged program has no slot until a request, so its first run precedes that request.
-        is_new = application.is_managed or slot.assignment is not None
-        generation = (generation or slot.desired.generation) if is_new else 0
+        if not application.is_managed and slot.assignment is None:
+            # An unmanaged program has no slot until a request, so this run precedes that request.
+            generation = 0
+        elif not generation:
+            # A run without a generation, as from `autostart`, satisfies the commands so far.
+            generation = slot.desired.generation
+
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
-    by_master = run.origin is Origin.MASTER and slot.run and not _is_local_duplicate(slot.run, run)
-    missed_rule = run.origin is Origin.AUTOSTART and slot.run and slot.rule.has_failover
-    if by_master or missed_rule:  # started by another master, or before its host had the rule
-        # The exception is an operator's start on one host, which earlier rules allowed.
-        record = replace(record, is_replaced=not generation < run.generation < cluster.rules_at)
-    record = _with_status(cluster, with_self_fence(cluster, slot, record, run.self_fence_s), run)
-    return _update(cluster, slot, record)
+    if _is_unwanted_copy(cluster, slot, run, generation):
+        record = replace(record, is_replaced=True)
+
+    record = with_self_fence(cluster, slot, record, run.self_fence_s)
+    return _update(cluster, slot, _with_report(cluster, record, run))
+
+
+def _is_unwanted_copy(cluster: Cluster, slot: Slot, run: Run, generation: int) -> bool:
+    """Return whether a new run beside the assigned one counts as a copy that was replaced.
+
+    The master stops such a copy by default, while any other duplicate waits for an operator.
+
+    Args:
+        generation: that of the run's new record, which is limited to the slot's generation.
+    """
+    if slot.run is None:
+        return False
+
+    # An operator has started it on one host, which earlier rules allowed.
+    if generation < run.generation < cluster.rules_at:
+        return False
+
+    # Its host has started it before it had the rule `failover`.
+    if run.origin is Origin.AUTOSTART:
+        return slot.rule.has_failover
+
+    # Another master has started it, as on the other side of a partition between two hosts.
+    return run.origin is Origin.MASTER and not _is_local_duplicate(slot.run, run)
 
 
 def _is_local_duplicate(assigned: RunRecord, run: Run) -> bool:
@@ -307,50 +362,115 @@ def _is_local_duplicate(assigned: RunRecord, run: Run) -> bool:
 
 
 def with_self_fence(cluster: Cluster, slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
-    """Copy the `self_fence` and stop timeouts into a run's record, unless `self_fence_s` is 0."""
+    """Return a new record with the `self_fence` of its run, which is 0 for no self-fencing."""
+    if not self_fence_s:
+        return run
+
+    # The fence guard of the run's supervisord kills it on time. If that supervisord is gone or
+    # silent, the master does not rely on its guard, and also waits for an ordinary stop.
     host = cluster.host(run.address)
     is_guarded = host.has_guard and host.incarnation == run.incarnation
     stop_wait_s = 0 if is_guarded else slot.stop_wait_s
-    return replace(run, self_fence_s=self_fence_s, stop_wait_s=stop_wait_s) if self_fence_s else run
+    return replace(run, self_fence_s=self_fence_s, stop_wait_s=stop_wait_s)
 
 
-def _adopt(
+# --- step 2: the choice of the assigned run ------------------------------------------------
+
+
+def _reassign(
     application: Application,
     slot: Slot,
-    assignment: Assignment,
-    updated: list[RunRecord],
-    found: list[RunRecord],
+    previous: Assignment,
+    known: Sequence[RunRecord],
+    found: Sequence[RunRecord],
 ) -> Assignment:
-    """Choose the primary one among a program's running copies, and return the new assignment."""
-    assigned, *others = updated
-    candidates = [run for run in (*others, *found) if run.is_active]
-    if is_stopped_by_operator(slot, assignment.run):
+    """Return the assignment with its updated run, or with another run that takes its place."""
+    assigned = known[0]
+    successors = []
+    if found or len(known) > 1:
+        successors = _successors(application, slot, previous, known, found)
+    if not successors:
+        return previous if assigned is previous.run else replace(previous, run=assigned)
+
+    successor = max(successors, key=lambda each: each.generation)
+    assignment = previous
+    if successor.generation > assigned.generation:
+        assignment = _without_failures(assignment)  # an operator has started it again
+
+    # If it takes the place of a retry that never started, the program still counts as failed.
+    is_retry = successor.is_retry or (assignment.run.is_retry and not assigned.has_started)
+    successor = replace(successor, is_replaced=False, replaced_after_ms=0, is_retry=is_retry)
+    return replace(assignment, run=successor, failed_hosts=(), halted_at=0)
+
+
+def _successors(
+    application: Application,
+    slot: Slot,
+    previous: Assignment,
+    known: Sequence[RunRecord],
+    found: Sequence[RunRecord],
+) -> list[RunRecord]:
+    """Return the runs that may take the place of the assigned run, which is `known[0]`."""
+    assigned, *duplicates = known
+
+    # An operator stopped the program on a disconnected host before the master replaced it, so the
+    # stop holds. With a lower generation, the ended replacement would displace that run again.
+    stopped = [run for run in duplicates if _was_stopped_before_failover(slot, previous, run)]
+    if stopped:
+        return [replace(run, generation=slot.desired.generation) for run in stopped]
+
+    active = [run for run in (*duplicates, *found) if run.is_active]
+    ended = [run for run in found if not run.is_active]
+    if is_stopped_by_operator(slot, previous.run):
         # An `autostart` does not end the stop, not even once the master has stopped that run.
-        found = [run for run in found if run.cause.kind is not CauseKind.AUTOSTART]
-        candidates = [run for run in candidates if run.cause.kind is CauseKind.MANUAL_START]
+        active = [run for run in active if run.cause.kind is CauseKind.MANUAL_START]
+        ended = [run for run in ended if run.cause.kind is not CauseKind.AUTOSTART]
     elif assigned.is_active:
-        move = slot.desired.move
+        # Only `move` or `conciliate --keep` displaces a run that works, by naming the other host.
         is_moved = is_moved_away(slot, assigned)
-        candidates = [run for run in candidates if is_moved and run.address == move.address]
-    elif assigned.phase is Phase.COMPLETED and not is_superseded(application, slot, assigned):
+        active = [run for run in active if is_moved and run.address == slot.desired.move.address]
+    elif _is_completed_init_job(application, slot, assigned):
         # An old copy of a job that has completed elsewhere does not make the job unfinished.
-        candidates = [run for run in candidates if run in found or not slot.rule.wait_exit]
-    if not candidates and not assigned.is_alive:
-        candidates = [run for run in found if not run.is_active]
-    # With a lower generation, such a run would be displaced again by its ended replacement.
-    candidates = [
-        replace(run, generation=slot.desired.generation)
-        for run in others
-        if _is_replaced_by_local_stop(slot, assignment, run)
-    ] or candidates
-    if candidates:
-        run = max(candidates, key=lambda each: each.generation)
-        if run.generation > assigned.generation:
-            assignment = _without_failures(assignment)
-        is_retry = run.is_retry or (assignment.run.is_retry and not assigned.has_started)
-        run = replace(run, is_replaced=False, replaced_after_ms=0, is_retry=is_retry)
-        return replace(assignment, run=run, failed_hosts=(), halted_at=0)
-    return assignment if assigned is assignment.run else replace(assignment, run=assigned)
+        active = [run for run in active if run in found]
+
+    if active or assigned.is_alive:
+        return active
+    return ended
+
+
+def _is_completed_init_job(application: Application, slot: Slot, run: RunRecord) -> bool:
+    is_completed = slot.rule.wait_exit and run.phase is Phase.COMPLETED
+    return is_completed and not is_superseded(application, slot, run)
+
+
+def _other_runs(
+    cluster: Cluster,
+    slot: Slot,
+    assigned: RunRecord,
+    known: Sequence[RunRecord],
+    found: Sequence[RunRecord],
+) -> tuple[RunRecord, ...]:
+    """Return the runs to remember beside the assigned one: those that are or may be alive."""
+    runs = [*known, *found]
+
+    # The old copy has returned, and takes the place of its replacement, whose host is lost too.
+    # If that host returns as well, its copy must be the one that is stopped.
+    is_old_copy_back = any(run.is_replaced and is_same_run(run, assigned) for run in known)
+    if is_old_copy_back and runs[0].is_presumed:
+        runs[0] = as_replaced(cluster, runs[0])
+
+    others = []
+    for run in runs:
+        may_return = run.is_presumed and run.address in cluster.hosts
+        if (run.is_alive or may_return) and not is_same_run(run, assigned):
+            others.append(run)
+
+    # An operator's stop on a disconnected host also stops the replacement.
+    previous = slot.assignment
+    if previous is not None and _was_stopped_before_failover(slot, previous, assigned):
+        cause = Cause(kind=CauseKind.MANUAL_STOP, address=assigned.address)
+        return tuple(replace(run, stop_requested=cause) for run in others)
+    return tuple(others)
 
 
 def as_replaced(cluster: Cluster, run: RunRecord) -> RunRecord:
@@ -358,42 +478,86 @@ def as_replaced(cluster: Cluster, run: RunRecord) -> RunRecord:
     contact_s = cluster.host(run.address).contact_s
     if run.is_replaced or contact_s is None:
         return replace(run, is_replaced=True)
+
     silent_ms = max(1, round((cluster.now_s - contact_s) * 1000))
     return replace(run, is_replaced=True, replaced_after_ms=silent_ms)
 
 
-def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord) -> bool:
-    """Return whether an operator stopped a run before the master replaced it as lost.
+def _was_stopped_before_failover(slot: Slot, previous: Assignment, run: RunRecord) -> bool:
+    """Return whether a returning host reports that an operator stopped a run before its failover.
 
-    A later stop ends only the old copy. The host and the master have each measured the time from
-    their last contact, so their clocks need not agree.
+    Such a stop applies to the program, while a later one ends only the old copy. The host and the
+    master have each measured the time from their last contact, so their clocks need not agree.
     """
     old = next((each for each in previous.others if is_same_run(each, run)), None)
-    if not (old and old.is_presumed) or run.is_presumed or not is_stopped_by_operator(slot, run):
+    if old is None:
         return False
+
+    has_just_returned = old.is_presumed and not run.is_presumed
+    if not has_just_returned or not is_stopped_by_operator(slot, run):
+        return False
+
     reported = slot.reported(run)
-    return not (reported and 0 < old.replaced_after_ms < reported.silent_ms)
+    was_stopped_later = reported is not None and 0 < old.replaced_after_ms < reported.silent_ms
+    return not was_stopped_later
 
 
-def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> RunRecord:
-    """Mark a run as up to date if the latest commands do not require restarting it.
+# --- step 2: what follows for the assignment -----------------------------------------------
 
-    The run of a disabled program is kept even after a restart command, because it could not be
-    started again.
+
+def _with_unhealthy_hosts(
+    slot: Slot, assignment: Assignment, runs: Sequence[RunRecord]
+) -> Assignment:
+    """Record the hosts that have used up their health restarts on any copy of the program."""
+    for run in runs:
+        if not run.was_unhealthy or run.failures < HOST_FAILURES_MAX:
+            continue
+
+        # An operator's start gives every host a new chance.
+        is_current = run.generation >= slot.desired.generation
+        hosts = assignment.unhealthy_hosts
+        if is_current and run.address not in hosts:
+            assignment = replace(assignment, unhealthy_hosts=(*hosts, run.address))
+    return assignment
+
+
+def _with_progress(
+    cluster: Cluster, application: Application, slot: Slot, assignment: Assignment
+) -> Assignment:
+    """Record the commands that the assigned run satisfies, and the end of its probation."""
+    run = _satisfying_commands(application, slot, assignment.run)
+
+    # The new run of a rolling restart has been ready, and unchanged, for its healthy time.
+    if run.probation_s and run == slot.run and run.is_active and slot.is_ready(run):
+        is_over = cluster.now_s >= slot.changed_s + run.probation_s
+        if is_over:
+            run = replace(run, probation_s=0)
+
+    if run is assignment.run:
+        return assignment
+
+    # An operator's start takes over a retry that is in progress, and resets the back-off.
+    if run.is_retry and run.generation > assignment.run.generation:
+        return _without_failures(replace(assignment, run=run))
+    return replace(assignment, run=run)
+
+
+def _satisfying_commands(application: Application, slot: Slot, run: RunRecord) -> RunRecord:
+    """Give an active run the latest generation and round, if those do not require its restart.
+
+    A start that finds the program running is thereby served. A later crash would otherwise look
+    like a start that is still due, and would bypass the failure strategy and the back-off.
     """
     desired = slot.desired
     if not run.is_active or desired.is_stopped:
         return run
-    is_outdated = is_superseded(application, slot, run) or is_moved_away(slot, run)
-    if is_outdated and not desired.is_disabled:
-        return run
-    current = max(run.generation, desired.generation), application.record.round
-    if current == (run.generation, run.round):
-        return run
-    return replace(run, generation=current[0], round=current[1])
 
+    # A disabled program is kept even after a restart or a move, because it could not start again.
+    must_restart = is_superseded(application, slot, run) or is_moved_away(slot, run)
+    if must_restart and not desired.is_disabled:
+        return run
 
-def is_same_run(one: RunRecord, other: RunRecord) -> bool:
-    """Return whether two records describe the same run."""
-    is_same_supervisord = one.address == other.address and one.incarnation == other.incarnation
-    return is_same_supervisord and one.run_id == other.run_id
+    generation = max(run.generation, desired.generation)
+    if generation == run.generation and run.round == application.record.round:
+        return run
+    return replace(run, generation=generation, round=application.record.round)

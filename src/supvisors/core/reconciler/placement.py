@@ -36,6 +36,7 @@ _RECOVERIES: Final = frozenset(
         CauseKind.FAILURE_STOPS_APPLICATION,
     }
 )
+_STARTING_STRATEGIES: Final = frozenset(StartingStrategy.__members__)
 _LEAST_LOADED: Final = (StartingStrategy.LESS_LOADED, StartingStrategy.LESS_LOADED_NODE)
 _BY_NODE: Final = (StartingStrategy.LESS_LOADED_NODE, StartingStrategy.MOST_LOADED_NODE)
 
@@ -67,10 +68,13 @@ def obstacle(
         return Obstacle.DRAINED
     if slot.occupants and slot.partner_on(cluster.node(name)):
         return Obstacle.PARTNER
+
+    # The loading of the host on which a program runs, or has a reservation, already includes it.
     if host.loading + slot.rule.expected_loading > LOADING_MAX:
         is_counted = name == slot.reserved_on or any(run.address == name for run in slot.live_runs)
         if not is_counted or host.loading > LOADING_MAX:
             return Obstacle.OVERLOADED
+
     if slot.home is not None and name not in slot.home:
         return Obstacle.NOT_HOME
     return None if host.accepts_starts else Obstacle.LATE
@@ -81,9 +85,13 @@ def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
     run = slot.run
     if not slot.replica or run is None or run.generation < slot.desired.stop.timestamp:
         return False
-    # A run that a new supervisord has adopted keeps the incarnation of the old one.
-    is_restarting = run.is_alive or run.stop_requested == slot.desired.restart
-    return is_restarting or run.incarnation == cluster.host(run.address).incarnation
+
+    # A restart replaces it, even if a new supervisord has adopted its run from the previous one.
+    if run.is_alive or run.stop_requested == slot.desired.restart:
+        return True
+
+    # It has ended, as in a crash, and its host has not rebooted since.
+    return run.incarnation == cluster.host(run.address).incarnation
 
 
 def pending_reserve(slot: Slot, cause: Cause) -> int:
@@ -99,21 +107,30 @@ def pending_reserve(slot: Slot, cause: Cause) -> int:
 def unreported_start(slot: Slot) -> str | None:
     """Return the host of a `supervisorctl start` whose run has not been reported yet, or None."""
     start = slot.desired.start
-    is_known = slot.run is not None and slot.run.generation >= start.timestamp
-    return start.address if start.kind is CauseKind.MANUAL_START and not is_known else None
+    if start.kind is not CauseKind.MANUAL_START:
+        return None
+
+    is_reported = slot.run is not None and slot.run.generation >= start.timestamp
+    return None if is_reported else start.address
 
 
 def pending_move(slot: Slot) -> Cause | None:
     """Return the command that names a host for a program, unless a run has served it."""
     move = slot.desired.move
-    return move if move.timestamp > (slot.run.generation if slot.run is not None else 0) else None
+    served_at = slot.run.generation if slot.run is not None else 0
+    return move if move.timestamp > served_at else None
 
 
 def strategy_of(cluster: Cluster, application: Application, cause: Cause) -> StartingStrategy:
     """Return the starting strategy of a command, else of the application, else of the cluster."""
-    if cause.strategy in StartingStrategy.__members__:
+    if _names_strategy(cause):
         return StartingStrategy(cause.strategy)
     return application.rule.starting_strategy or cluster.starting_strategy
+
+
+def _names_strategy(cause: Cause) -> bool:
+    """Return whether a cause has a starting strategy. The field also holds other strategies."""
+    return cause.strategy in _STARTING_STRATEGIES
 
 
 def place_of(cluster: Cluster, application: Application, host: str) -> str:
@@ -122,22 +139,47 @@ def place_of(cluster: Cluster, application: Application, host: str) -> str:
     return cluster.node(host) if is_by_node else host
 
 
+def is_removed(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether no host defines a program. Under `failover`, a lost host does not count."""
+    if slot.rule.has_failover and slot.candidates:
+        return all(cluster.host(name).is_gone for name in slot.candidates)
+    return not slot.candidates and not slot.is_only_on_excluded_hosts
+
+
 def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
     """Return the only host that LOCAL, `autorestart` or an update allows, or '' for any."""
-    if slot.update and slot.run and slot.run.address in (slot.home or slot.candidates):
-        is_chosen = cause.kind is CauseKind.MOVE or cause.strategy in StartingStrategy.__members__
-        if not is_chosen or cause == slot.run.cause:
-            return slot.run.address
-    is_local = strategy_of(cluster, application, cause) is StartingStrategy.LOCAL
-    if cause.kind is CauseKind.AUTORESTART and not slot.rule.is_restarted:
-        is_local |= cluster.host(cause.address).drain is None  # no failure strategy moves it
-    if slot.replica or not is_local:
+    run = slot.run
+
+    # A release that fails must not spread to the standbys, so a program stays on the host that is
+    # being updated. Only an operator's new choice of a host or strategy overrides that.
+    if slot.update and run is not None and run.address in (slot.home or slot.candidates):
+        is_chosen = cause.kind is CauseKind.MOVE or _names_strategy(cause)
+        if not is_chosen or cause == run.cause:
+            return run.address
+
+    if slot.replica or not _is_local_start(cluster, application, slot, cause):
         return ""
+
+    # For a command, LOCAL means the host that it names, or else the one at which it was given.
     if cause.kind in START_REQUESTS:
         return cause.address or cause.issued_at
-    if slot.run is None or (slot.home and slot.run.address not in slot.home):
-        return ""  # it follows its application
-    return slot.run.address if cause.kind in _RECOVERIES else ""
+
+    # After a failure, it means the previous host, unless the program's application has moved.
+    if run is None or cause.kind not in _RECOVERIES:
+        return ""
+    if slot.home and run.address not in slot.home:
+        return ""
+    return run.address
+
+
+def _is_local_start(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> bool:
+    if strategy_of(cluster, application, cause) is StartingStrategy.LOCAL:
+        return True
+
+    # The master performs `autorestart` for a program with `requires`. Without a failure strategy
+    # that moves the program, only a drain takes it to another host.
+    is_plain_autorestart = cause.kind is CauseKind.AUTORESTART and not slot.rule.is_restarted
+    return is_plain_autorestart and cluster.host(cause.address).drain is None
 
 
 def eligible(
@@ -159,8 +201,11 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
         for host in hosts:
             loading += host.loading
             runs += host.runs
+
+        # The number of runs spreads the programs that have no `expected_loading`.
         return (loading, runs) if strategy in _LEAST_LOADED else (-loading, 0)
 
+    # The node is chosen first, by the sum over all its hosts.
     if strategy in _BY_NODE:
         names = list(names)
         nodes: defaultdict[str, list[Host]] = defaultdict(list)
@@ -168,6 +213,7 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
             nodes[cluster.node(name)].append(host)
         node = min(map(cluster.node, names), key=lambda each: rank(*nodes[each]), default="")
         names = [name for name in names if cluster.node(name) == node]
+
     return min(names, key=lambda name: rank(cluster.host(name)), default=None)
 
 
@@ -178,53 +224,89 @@ def place(
     cause: Cause,
     failed_hosts: Collection[str] = (),
 ) -> str | None:
-    """Return the host on which a program should start, or None if no host can run it.
-
-    The host of an unreported manual start comes first, then the target of a move, and then a
-    reservation. Next comes the previous host, unless the start failed there or the operator has
-    chosen a strategy. Otherwise the starting strategy decides.
-    """
-    run = slot.run
-    # If the report of that run is on its way, only its own host would reject a second one.
-    manual = unreported_start(slot)
-    if manual and manual in slot.candidates and cluster.host(manual).accepts_starts:
-        found = obstacle(cluster, slot, manual, failed_hosts)
-        # A manual start ignores `apart`, the loading and the home.
-        if found in (None, Obstacle.PARTNER, Obstacle.OVERLOADED, Obstacle.NOT_HOME):
-            return manual
-    move = pending_move(slot)
-    preferred = [move.address, slot.reserved_on] if move else [slot.reserved_on]
-    is_chosen = cause.strategy in StartingStrategy.__members__
-    if not is_chosen and run is not None and run.phase is not Phase.START_FAILED:
-        preferred.append(run.address)
+    """Return the host on which a program should start, or None if no host can run it."""
+    if manual_host := _host_of_manual_start(cluster, slot, failed_hosts):
+        return manual_host
 
     def fits(name: str) -> bool:
         return obstacle(cluster, slot, name, failed_hosts) is None
 
     names = eligible(cluster, application, slot, cause)
-    for name in preferred:
+    for name in _preferred_hosts(slot, cause):
         if name in names and fits(name):
             return name
+
+    # A failover avoids the hosts that the program has left as UNHEALTHY, if it can, because they
+    # would not restart it for ten minutes.
     fitting: Iterable[str] = filter(fits, names)
-    if cause.kind in _RECOVERIES and slot.assignment and (left := slot.assignment.unhealthy_hosts):
-        # Such a host would not restart the program for ten minutes.
-        fitting = [name for name in names if fits(name) and name not in left] or fitting
-    chosen = best_host(cluster, strategy_of(cluster, application, cause), fitting)
-    is_in_place = run is not None and run.address == cause.address and cause.address in names
-    if chosen is None and cause.kind is CauseKind.AUTORESTART and is_in_place:
-        # Supervisor's own restart would ignore the loading and the home too.
-        found = obstacle(cluster, slot, cause.address, failed_hosts)
-        is_ignored = found is Obstacle.OVERLOADED or found is Obstacle.NOT_HOME
-        return cause.address if is_ignored and cluster.host(cause.address).accepts_starts else None
-    return chosen or _drained_origin(cluster, slot, cause, failed_hosts)
+    unhealthy_hosts = slot.assignment.unhealthy_hosts if slot.assignment is not None else ()
+    if unhealthy_hosts and cause.kind in _RECOVERIES:
+        fitting = [name for name in names if fits(name) and name not in unhealthy_hosts] or fitting
+
+    if chosen := best_host(cluster, strategy_of(cluster, application, cause), fitting):
+        return chosen
+
+    # No host fits. In two situations, the program still returns to the host that it came from.
+    if cause.kind is CauseKind.AUTORESTART and cause.address in names:
+        return _host_of_autorestart(cluster, slot, cause, failed_hosts)
+    if cause.kind is CauseKind.DRAIN:
+        return _drained_origin(cluster, slot, cause, failed_hosts)
+    return None
+
+
+def _host_of_manual_start(
+    cluster: Cluster, slot: Slot, failed_hosts: Collection[str]
+) -> str | None:
+    """Return the host of a `supervisorctl start` whose run is not reported yet, if it is usable.
+
+    If that report is on its way, only this host would reject a second run.
+    """
+    name = unreported_start(slot)
+    if not name or name not in slot.candidates or not cluster.host(name).accepts_starts:
+        return None
+
+    # A manual start ignores `apart`, the loading and the home.
+    ignored = (None, Obstacle.PARTNER, Obstacle.OVERLOADED, Obstacle.NOT_HOME)
+    return name if obstacle(cluster, slot, name, failed_hosts) in ignored else None
+
+
+def _preferred_hosts(slot: Slot, cause: Cause) -> list[str]:
+    """Return the hosts that take precedence over the starting strategy, the best first."""
+    preferred = []
+    if move := pending_move(slot):
+        preferred.append(move.address)
+    if slot.reserved_on:
+        preferred.append(slot.reserved_on)
+
+    # A program may have local data, so it returns to its previous host. It does not if its start
+    # has failed there, or if the operator has named a strategy.
+    run = slot.run
+    if run is not None and run.phase is not Phase.START_FAILED and not _names_strategy(cause):
+        preferred.append(run.address)
+    return preferred
+
+
+def _host_of_autorestart(
+    cluster: Cluster, slot: Slot, cause: Cause, failed_hosts: Collection[str]
+) -> str | None:
+    """Return the program's own host if only its loading or the application's home is in the way.
+
+    Supervisor's own `autorestart` would ignore these too.
+    """
+    name = cause.address
+    if slot.run is None or slot.run.address != name or not cluster.host(name).accepts_starts:
+        return None
+
+    ignored = (Obstacle.OVERLOADED, Obstacle.NOT_HOME)
+    return name if obstacle(cluster, slot, name, failed_hosts) in ignored else None
 
 
 def _drained_origin(
-    cluster: Cluster, slot: Slot, cause: Cause, failed_hosts: Collection[str]
+    cluster: Cluster, slot: Slot, drain: Cause, failed_hosts: Collection[str]
 ) -> str | None:
     """Return the drained host to which a program returns after failing everywhere else."""
-    is_return = cause.kind is CauseKind.DRAIN and failed_hosts and not slot.live_runs
-    if is_return and cause.address in slot.candidates and slot.home is None:
-        found = obstacle(cluster, slot, cause.address, failed_hosts)
-        return cause.address if found is Obstacle.DRAINED else None
-    return None
+    name = drain.address
+    has_failed_elsewhere = failed_hosts and not slot.live_runs
+    if not has_failed_elsewhere or name not in slot.candidates or slot.home is not None:
+        return None
+    return name if obstacle(cluster, slot, name, failed_hosts) is Obstacle.DRAINED else None

@@ -11,13 +11,13 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import Final
 
-from supvisors.core.protocol.records import CauseKind
+from supvisors.core.protocol.records import CauseKind, RunRecord
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     Cluster,
     HostState,
-    Outcome,
     Slot,
+    SlotOutcome,
     State,
     Unmet,
 )
@@ -72,33 +72,49 @@ def process_standing(host: HostState, health: HealthState, *, is_running: bool) 
 
 
 def slot_standing(
-    cluster: Cluster, outcome: Outcome, processes: Mapping[str, Standing]
+    cluster: Cluster, outcome: SlotOutcome, processes: Mapping[str, Standing]
 ) -> Standing | None:
     """Return the standing of a slot, given the `process_standing` on each host that runs it."""
     slot = outcome.slot
     status = outcome.status
+
+    # Its application is met without it.
     if slot.desired.is_surplus or (slot.is_omitted and not slot.live_runs):
-        return None  # its application is met without it
+        return None
+
+    # A program that stops for a restart is about to come back.
     if status.state is State.STOPPING:
         is_final = slot.desired.is_stopped or status.cause.kind in _FINAL_STOPS
         return Standing.DOWN if is_final else Standing.QUEUED
     if status.state is State.WAITING:
         return Standing.QUEUED
+
+    # A later stop or `disable` does not undo what a job has done.
     is_done = slot.rule.completes_once and slot.completed_run
-    # A later stop or `disable` does not undo what the job has done.
     if is_done and status.state in (State.READY, State.STOPPED, State.DISABLED):
         return Standing.MET
+
+    # Any copy that works meets the entry, even a duplicate.
     best = Standing.QUEUED if status.state in IN_PROGRESS else Standing.DOWN
-    for run in slot.live_runs:
-        if not run.is_active or (run is slot.run and status.state is State.FAILED):
-            continue
-        # Without a process, the run is between two of them, or the report is on its way.
-        absent = process_standing(
-            cluster.host(run.address).state, HealthState.NONE, is_running=False
-        )
-        found = processes.get(run.address, min(absent, Standing.QUEUED))
-        best = max(best, found if slot.is_ready(run) else min(found, Standing.STARTING))
+    for run in slot.active_runs:
+        has_failed = run is slot.run and status.state is State.FAILED
+        if not has_failed:
+            best = max(best, _run_standing(cluster, slot, run, processes))
     return best
+
+
+def _run_standing(
+    cluster: Cluster, slot: Slot, run: RunRecord, processes: Mapping[str, Standing]
+) -> Standing:
+    standing = processes.get(run.address)
+
+    # Without a process, the run is between two of them, or the report is on its way.
+    if standing is None:
+        is_expected = cluster.host(run.address).state in (HostState.REPORTING, HostState.LATE)
+        return Standing.QUEUED if is_expected else Standing.DOWN
+
+    # The process of an init job is RUNNING long before the job has done its work.
+    return standing if slot.is_ready(run) else min(standing, Standing.STARTING)
 
 
 @dataclass(slots=True)
@@ -112,7 +128,16 @@ class _Program:
 
     @property
     def standing(self) -> Standing | None:
-        return max(+self.counts, default=None)
+        """The best standing of its slots, or None if it has none."""
+        return max((standing for standing, count in self.counts.items() if count), default=None)
+
+    def put(self, replica: str, standing: Standing | None) -> None:
+        """Store the standing of one slot, or remove the slot if the standing is None."""
+        if replica in self.slots:
+            self.counts[self.slots.pop(replica)] -= 1
+        if standing is not None:
+            self.slots[replica] = standing
+            self.counts[standing] += 1
 
 
 class Requirements:
@@ -149,10 +174,13 @@ class Requirements:
         entries = entries_of(namespec, self._program_rule(namespec))
         if not entries or namespec in self._entries.get(application, ()):
             return False
+
         self._entries.setdefault(application, {})[namespec] = entries
         for entry in entries:
             self.dependents.setdefault(entry, []).append(namespec)
             self.applications.add(_application_of(entry))
+
+        # Both are caches of what the entries imply.
         self._awaited.clear()
         self._depths.clear()
         return True
@@ -167,28 +195,34 @@ class Requirements:
         program = self._programs.setdefault(namespec, _Program())
         if program.slots.get(replica) is standing:
             return {}
+
         application = _application_of(namespec)
-        before = {
-            each: self.of(each) for each in (namespec, application) if each in self.dependents
-        }
-        members = self._members.setdefault(application, {})
-        importance = _importance(self._program_rule(namespec))
-        if (previous := program.standing) is not None:
-            del members[importance, previous][namespec]
-            if not members[importance, previous]:
-                del members[importance, previous]
-        if replica in program.slots:
-            program.counts[program.slots.pop(replica)] -= 1
-        if standing is not None:
-            program.slots[replica] = standing
-            program.counts[standing] += 1
-        if (current := program.standing) is not None:
-            members.setdefault((importance, current), {})[namespec] = None
+        entries = [entry for entry in (namespec, application) if entry in self.dependents]
+        before = {entry: self.of(entry) for entry in entries}
+
+        previous = program.standing
+        program.put(replica, standing)
+        self._regroup(namespec, previous, program.standing)
+
         program.ready_peers.discard(namespec)
         if section and self._application_rule(application).is_spread:
             program.ready_peers = self._ready.setdefault((application, section), set())
-            program.ready_peers.update([namespec] if current is Standing.MET else ())
-        return {entry: each for entry, each in before.items() if self.of(entry) is not each}
+            if program.standing is Standing.MET:
+                program.ready_peers.add(namespec)
+
+        return {entry: old for entry, old in before.items() if self.of(entry) is not old}
+
+    def _regroup(self, namespec: str, previous: Standing | None, current: Standing | None) -> None:
+        """Move a program within `_members` from the group of one standing to that of another."""
+        groups = self._members.setdefault(_application_of(namespec), {})
+        importance = _importance(self._program_rule(namespec))
+
+        if previous is not None:
+            del groups[importance, previous][namespec]
+            if not groups[importance, previous]:
+                del groups[importance, previous]
+        if current is not None:
+            groups.setdefault((importance, current), {})[namespec] = None
 
     def of(self, entry: str) -> Standing:
         """Return the best standing among a program's slots, or the worst in an application."""
@@ -199,6 +233,9 @@ class Requirements:
         """Return the programs that give an entry its standing; none if no host has the entry."""
         if ":" in entry:
             return [entry] if entry in self._programs and self._programs[entry].slots else []
+
+        # The first group has the most important programs with the worst standing. Under `spread`,
+        # it is skipped if each of them has another process of its section that is met.
         for (_, standing), names in sorted(self._members.get(entry, {}).items()):
             if standing is Standing.MET or not all(self._programs[n].ready_peers for n in names):
                 return names
@@ -247,6 +284,7 @@ class Requirements:
         standing = self.of(entry)
         if standing is not Standing.QUEUED:
             return standing is Standing.STARTING
+
         if entry not in self._awaited:
             self._awaited[entry] = {
                 name
@@ -266,6 +304,7 @@ class Requirements:
         for name in self._entries.get(application, ()):
             if entry in (name, application) or rule(name).start_order < rule(entry).start_order:
                 yield name
+
         sequence = self._application_rule(application).start_sequence
         for other, names in self._entries.items():
             if 0 < self._application_rule(other).start_sequence < sequence:
@@ -277,7 +316,9 @@ def _importance(rule: ProcessRule) -> int:
 
     Only the programs with the lowest value in an application decide whether it is met.
     """
-    return 0 if rule.required else 1 if rule.start_sequence > 0 else 2
+    if rule.required:
+        return 0
+    return 1 if rule.start_sequence > 0 else 2
 
 
 def _reachable(start: str, step: Callable[[str], Iterable[str]]) -> set[str]:

@@ -12,9 +12,9 @@ from supvisors.core.reconciler.model import (
     Cluster,
     Host,
     HostState,
-    Outcome,
     Reason,
     Slot,
+    SlotOutcome,
     State,
     Status,
 )
@@ -119,7 +119,7 @@ def test_explanation_of_a_lost_program_names_its_failure_strategy(
     strategy: RunningFailureStrategy, because: str, words: str
 ) -> None:
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
-    outcome = Outcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
+    outcome = SlotOutcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
     assert texts.explain(Cluster({}), outcome) == (
         f"its host beta was lost, and it is not moved because {because}"
     )
@@ -131,7 +131,7 @@ def test_hint_for_a_lost_program_offers_a_start_only_if_another_host_is_allowed(
     hosts: tuple[str, ...], can_move: bool
 ) -> None:
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
-    outcome = Outcome(slot(ProcessRule(), *hosts), status, status)
+    outcome = SlotOutcome(slot(ProcessRule(), *hosts), status, status)
     hint = texts.hint(Cluster({"beta": Host(), "gamma": UP}), outcome)
     assert "bring beta back" in hint
     assert ("supvisors start" in hint) == can_move
@@ -142,7 +142,7 @@ def test_hint_for_a_lost_program_offers_a_start_only_if_another_host_is_allowed(
 def test_hint_suggests_tail_only_if_the_host_reports(reason: Reason, state: HostState) -> None:
     status = Status(State.FAILED, reason, "beta")
     replica = Slot("shop:web", "beta", ProcessRule(), DesiredState("shop:web"), ("beta",))
-    hint = texts.hint(Cluster({"beta": Host(state)}), Outcome(replica, status, status))
+    hint = texts.hint(Cluster({"beta": Host(state)}), SlotOutcome(replica, status, status))
     assert ("supvisors tail" in hint) == (state is HostState.REPORTING)
 
 

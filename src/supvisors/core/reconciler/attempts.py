@@ -1,0 +1,307 @@
+"""Plans the next start of a program that is down: why, on which host, and after which pause.
+
+A program that keeps failing goes through its hosts in *passes*. Within a pass, each host on which
+it fails joins `failed_hosts`, and the next one is tried. When none is left, the list begins again.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
+from supvisors.core.reconciler.failures import (
+    has_failed_on_host,
+    host_end_cause,
+    is_ended_by_host,
+    is_retried,
+)
+from supvisors.core.reconciler.model import Application, Cluster, Slot
+from supvisors.core.reconciler.placement import Obstacle, obstacle, place
+from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_final
+from supvisors.domain.immutable import immutable
+from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
+
+#: The pause before each restart of a failed program. The last one is repeated without a limit.
+BACK_OFF_S: Final = (0.0, 1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
+#: If each attempt interrupts other programs too, the pause is longer after this many attempts.
+SLOW_AFTER_ATTEMPTS: Final = 20
+SLOW_BACK_OFF_S: Final = 300.0
+
+
+@immutable
+class Attempt:
+    """The planned next start of a program that is down: its reason, host and earlier failures.
+
+    Attributes:
+        host: where it would start, or None if no host fits.
+        failed_hosts, restart_attempts, unhealthy_hosts: the new values of `Assignment`.
+        is_counted: `restart_attempts` has risen.
+        is_given_up: no other host is tried, because a rolling restart has failed.
+        pause_s: the back-off, which counts from the end of the last run.
+        is_retry: the program counts as failed until the new run is ready.
+        failures: how many consecutive failures on `host` precede it.
+    """
+
+    cause: Cause
+    host: str | None
+    failed_hosts: tuple[str, ...] = ()
+    restart_attempts: int = 0
+    unhealthy_hosts: tuple[str, ...] = ()
+    is_counted: bool = False
+    is_given_up: bool = False
+    pause_s: float = 0.0
+    is_retry: bool = False
+    failures: int = 0
+
+
+@immutable
+class _HostChoice:
+    """The host of an attempt. `begins_pass` means that every host has failed once more."""
+
+    host: str | None
+    failed_hosts: tuple[str, ...] = ()
+    is_given_up: bool = False
+    begins_pass: bool = False
+
+
+def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
+    """Return why, when and on which host a program that is down would start."""
+    cause = start_cause(cluster, application, slot)
+    assignment = slot.assignment
+    if assignment is None or _starts_afresh(slot, assignment.run):
+        return Attempt(cause, place(cluster, application, slot, cause))
+
+    run = assignment.run
+    record = application.record
+    choice = _choose_host(cluster, application, slot, run, cause)
+
+    # Each crash counts as one attempt, and so does a whole pass of failed starts.
+    follows_failed_pass = choice.begins_pass and not has_crashed(run)
+    is_counted = follows_failed_pass or _is_counted_crash(slot, run)
+    attempts = assignment.restart_attempts
+    if is_counted:
+        attempts += 1
+
+    # While its application restarts for another reason, the later programs wait for this one,
+    # so it skips its back-off.
+    pause_s = 0.0
+    if is_counted and run.round >= record.retry_round:
+        pause_s = _back_off_s(slot, attempts)
+
+    # A pass of failed starts is always followed by a pause, so that a waiting command sees the
+    # failure. A colocated application that fails in every home lengthens that pause.
+    if follows_failed_pass:
+        pause_s = max(pause_s, BACK_OFF_S[1], min(record.pause_s, BACK_OFF_S[-1]))
+
+    is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
+    is_retry = pause_s > 0 or is_still_failing
+
+    # A move for a failure has its own pauses, and another one would prolong the outage.
+    if run.round < record.round and record.cause.kind is CauseKind.HOME_FAILED:
+        pause_s = 0.0
+
+    return Attempt(
+        cause=cause,
+        host=choice.host,
+        failed_hosts=choice.failed_hosts,
+        restart_attempts=attempts,
+        unhealthy_hosts=assignment.unhealthy_hosts,
+        is_counted=is_counted,
+        is_given_up=choice.is_given_up,
+        pause_s=pause_s,
+        is_retry=is_retry,
+        failures=_failures_on(choice.host, run, assignment.unhealthy_hosts),
+    )
+
+
+def _starts_afresh(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a command or an update has followed a run, so its failures are forgotten."""
+    return run.generation < slot.desired.generation or run.phase is Phase.STOPPED_BY_UPDATE
+
+
+# --- where ---------------------------------------------------------------------------------
+
+
+def _choose_host(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord, cause: Cause
+) -> _HostChoice:
+    """Return the next host of the current pass, or the first host of a new pass."""
+    failed_hosts = hosts_to_avoid(slot, cause)
+    if not failed_hosts:
+        return _HostChoice(place(cluster, application, slot, cause))
+
+    # A rolling restart must not spread a bad release, so its first failure tries no other host.
+    is_given_up = cause.at_a_time > 0 and not run.is_retry
+    if not is_given_up:
+        host = place(cluster, application, slot, cause, failed_hosts)
+        if host is not None:
+            return _HostChoice(host, failed_hosts)
+
+        # An untried host is about to report, so the pass is not over.
+        for name in slot.candidates:
+            if obstacle(cluster, slot, name, failed_hosts) is Obstacle.LATE:
+                return _HostChoice(None, failed_hosts)
+
+    # No host is left. A service that had been ready is tried again even with the starting failure
+    # strategy STOP, because its start has not failed.
+    is_repeated = is_retried(slot, cause) or (slot.rule.is_service and slot.is_ready(run))
+    if not is_repeated:
+        return _HostChoice(None, failed_hosts, is_given_up=is_given_up)
+
+    # The new pass begins, if possible, on another host than the one that has just failed.
+    host = place(cluster, application, slot, cause, failed_hosts[-1:])
+    host = host or place(cluster, application, slot, cause)
+    return _HostChoice(host, begins_pass=True)
+
+
+def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
+    """Return the hosts that have failed in the current pass, with the latest one last."""
+    assignment = slot.assignment
+    if assignment is None:
+        return ()
+
+    run = assignment.run
+    has_failed = has_crashed(run) or run.phase in (Phase.START_FAILED, Phase.RESTART_DUE)
+
+    # The pass continues for the same cause, or while a service or job keeps failing.
+    if run.cause != cause and not (has_failed and slot.rule.is_restarted):
+        return ()
+
+    if has_failed_on_host(slot, run):
+        earlier = [name for name in assignment.failed_hosts if name != run.address]
+        return (*earlier, run.address)
+
+    if has_failed or not run.has_started:
+        return assignment.failed_hosts
+
+    # A program that has returned to its drained host must not try the same hosts again.
+    if cause.kind is CauseKind.DRAIN:
+        return assignment.failed_hosts
+    return ()
+
+
+# --- when ----------------------------------------------------------------------------------
+
+
+def _is_counted_crash(slot: Slot, run: RunRecord) -> bool:
+    """Return whether the end of a run counts for the back-off and for `restart_limit`."""
+    # A failed health check is not counted, because the check may be wrong. Its host paces those.
+    if run.was_unhealthy or run.is_stopped_for(CauseKind.CRASH):
+        return False
+    return has_crashed(run) and slot.rule.is_restarted
+
+
+def _back_off_s(slot: Slot, attempts: int) -> float:
+    strategy = slot.rule.running_failure_strategy
+    if attempts > SLOW_AFTER_ATTEMPTS and strategy is RunningFailureStrategy.RESTART_APPLICATION:
+        return SLOW_BACK_OFF_S
+    return BACK_OFF_S[min(attempts, len(BACK_OFF_S)) - 1]
+
+
+def _failures_on(host: str | None, run: RunRecord, unhealthy_hosts: tuple[str, ...]) -> int:
+    """Return the count of consecutive failures with which the next run on a host begins."""
+    # The program has been UNHEALTHY there before. With the maximum, the host leaves an UNHEALTHY
+    # process running, instead of restarting it three more times.
+    if host in unhealthy_hosts:
+        return HOST_FAILURES_MAX
+
+    # The master restarts it in place, so the host continues to count.
+    has_exited = has_crashed(run) or run.phase is Phase.RESTART_DUE
+    if host == run.address and has_exited and run.failures < HOST_FAILURES_MAX:
+        return run.failures
+    return 0
+
+
+# --- why -----------------------------------------------------------------------------------
+
+
+def start_cause(cluster: Cluster, application: Application, slot: Slot) -> Cause:
+    """Return why a program that is down would start."""
+    record = application.record
+    run = slot.run
+
+    # An operator has asked for it.
+    if _is_scaled_up(slot):
+        return slot.desired.scale
+    if run is None or run.generation < slot.desired.generation:
+        return _requested_cause(slot)
+
+    # Its application restarts, including the programs that had failed.
+    if run.round < record.retry_round:
+        return record.retry_cause
+
+    # Its application moves. A start that had not succeeded by then keeps its own cause.
+    if run.round < record.round and (run.has_started or run.stop_requested is not None):
+        return record.cause
+
+    if has_crashed(run):
+        return _cause_after_crash(cluster, slot, run)
+
+    # The master has stopped it in order to start it again, as for a drain.
+    if run.stop_requested is not None:
+        return run.stop_requested
+
+    # Its start has failed or was interrupted, and is tried again.
+    if not slot.is_ready(run):
+        return run.cause
+
+    return _cause_after_local_end(cluster, slot, run)
+
+
+def _is_scaled_up(slot: Slot) -> bool:
+    """Return whether a process that is down was surplus, and no start has followed the `scale`."""
+    desired = slot.desired
+    if not desired.surplus.timestamp or desired.scale.timestamp < desired.generation:
+        return False
+
+    run = slot.run
+    if run is None or run.generation < desired.generation:
+        return True
+    return run.is_stopped_for(CauseKind.SCALE)
+
+
+def _requested_cause(slot: Slot) -> Cause:
+    """Return the command for which a program starts, which is normally the latest one."""
+    desired = slot.desired
+    run = slot.run
+    if desired.restart.at_a_time:
+        # A rolling restart only replaces runs. It does not take over a start that is still due,
+        # such as that of a replica which a failed program blocks.
+        if run is None or not is_final(slot, run):
+            return max(desired.start, desired.move)
+
+        # A `start` that found the program running does not take over the rolling restart, which
+        # must still end at a failure.
+        if run.stop_requested == desired.restart:
+            return max(desired.restart, desired.move)
+
+    return max(desired.start, desired.restart, desired.move)
+
+
+def _cause_after_crash(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:
+    rule = slot.rule
+
+    # An init job, or a service that was not ready yet, has not finished its start. Whatever waits
+    # for that start must go on waiting.
+    restarts_alone = rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS
+    if rule.wait_exit or (run.awaits_readiness and restarts_alone):
+        return run.cause
+
+    # No strategy restarts it, so it starts only because its host has rebooted.
+    if not rule.is_restarted and has_rebooted(cluster, run):
+        return Cause(kind=CauseKind.HOST_RETURNED, subject=slot.namespec, address=run.address)
+    return Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
+
+
+def _cause_after_local_end(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:
+    """Return why a program starts again after its host has ended a run that was ready."""
+    if run.phase is Phase.STOPPED_BY_UPDATE:
+        return Cause(kind=CauseKind.UPDATE, address=run.address)
+    if run.phase is Phase.RESTART_DUE:
+        return Cause(kind=CauseKind.AUTORESTART, subject=slot.namespec, address=run.address)
+    if run.phase is Phase.FENCED:
+        return Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=run.address)
+    if is_ended_by_host(run):
+        return host_end_cause(cluster, slot, run)
+    return run.cause
