@@ -186,7 +186,7 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Classic
     return ClassicControllerPlugin(controller)
 
 
-class _OptionsWithPlugin(ClientOptions):  # type: ignore[misc]  # it has no types
+class _OptionsWithPlugin(ClientOptions):
     """The options of supervisorctl, with this plugin even if there is no configuration file."""
 
     def realize(self, *arguments: Any, **keywords: Any) -> None:

@@ -102,7 +102,7 @@ class _StopParsingError(Exception):
     """Stops Supervisor's reader once the files are read. The argument is the parser."""
 
 
-class _SectionReader(ServerOptions):  # type: ignore[misc]
+class _SectionReader(ServerOptions):
     """Supervisor's configuration reader, stopped before it loads plugins and programs."""
 
     def get_plugins(self, parser: Any, _factory_key: str, _section_prefix: str) -> Any:

@@ -97,7 +97,7 @@ class AgentClient(CommandMethods):
         return result
 
 
-class _UnixConnection(UnixStreamHTTPConnection):  # type: ignore[misc]
+class _UnixConnection(UnixStreamHTTPConnection):
     """Supervisor's Unix socket connection, with a timeout and the caller's name."""
 
     caller = ""
@@ -113,7 +113,7 @@ class _UnixConnection(UnixStreamHTTPConnection):  # type: ignore[misc]
         self.sock.connect(self.socketfile)
 
 
-class _Transport(SupervisorTransport):  # type: ignore[misc]
+class _Transport(SupervisorTransport):
     """Supervisor's transport, with a timeout for every step of a call."""
 
     def __init__(self, server: Server, timeout_s: float) -> None:

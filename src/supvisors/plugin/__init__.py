@@ -6,11 +6,13 @@ and continues. Module globals survive a reload of supervisord.
 Supervisor imports this module while it reads its configuration, and the import installs the hooks.
 It then calls the factory once for each HTTP server. That happens before supervisord daemonises, so
 sockets are opened later, on `SupervisorRunningEvent`.
+
+`docs/internals/supervisor.md` lists every function of Supervisor that this package replaces.
 """
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.config import config_hook
@@ -23,6 +25,9 @@ from supvisors.plugin.rpc import access
 from supvisors.plugin.rpc.callers import track_callers
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.plugin.rpc.responses import fix_content_length
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 __all__ = ["make_supvisors_rpcinterface"]
 
@@ -37,11 +42,10 @@ _guard.wrap(check_start_commands, None)(_guard, _assembly.runs, _assembly.calls)
 _guard.wrap(extend_stop_commands, None)(_guard, _assembly.runs)
 
 
-def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPCInterface:
+def make_supvisors_rpcinterface(supervisord: Supervisor, **extras: str) -> SupvisorsRPCInterface:
     """Return the XML-RPC namespace `supvisors` for one HTTP server of supervisord.
 
     Args:
-        supervisord: Supervisor's `Supervisor` object.
         extras: the other options of `[rpcinterface:supvisors]`. Only `xmlrpc_commands` is used
             here. The agent receives the rest with `[supvisors]`; see `config_hook.collect`.
     """

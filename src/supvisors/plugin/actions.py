@@ -10,9 +10,10 @@ import json
 import os
 import signal
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from supervisor.options import split_namespec
+from supervisor.process import Subprocess
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
@@ -32,6 +33,9 @@ from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.update.group_update import GroupUpdate
 from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
+
 #: The maximum number of bytes that one request reads from a log.
 TAIL_BYTES_MAX = 64 * 1024
 
@@ -40,14 +44,13 @@ class SupervisorActions:
     """Performs the agent's requests on one supervisord.
 
     Args:
-        supervisord: Supervisor's `Supervisor` object.
         soon: makes supervisord run its next loop iteration without waiting.
         handle_probe: configures the liveness probe port; see `ProbePort.configure`.
     """
 
     def __init__(
         self,
-        supervisord: Any,
+        supervisord: Supervisor,
         soon: Callable[[], None],
         handle_probe: Callable[[str, str, int], str],
         update: GroupUpdate,
@@ -117,7 +120,7 @@ class SupervisorActions:
         return done if result is None else {**done, "result": result}
 
     def _start(
-        self, namespec: str, extra_args: str = "", cause: Any = BY_NOTHING, run: Any = None
+        self, namespec: str, extra_args: str = "", cause: object = BY_NOTHING, run: object = None
     ) -> None:
         command = None if run is None else command_from_json(run)
         cause = cause_from_json(cause)
@@ -133,7 +136,7 @@ class SupervisorActions:
             error.text = without_command_line(error.text, hooks.process.config.command)
             raise
 
-    def _stop(self, namespec: str, cause: Any = BY_NOTHING, run: Any = None) -> None:
+    def _stop(self, namespec: str, cause: object = BY_NOTHING, run: object = None) -> None:
         command = None if run is None else command_from_json(run)
         cause = cause_from_json(cause)
         hooks = self._target(namespec, command)
@@ -162,7 +165,7 @@ class SupervisorActions:
     def _renew(self, since_s: float, until_ns: int) -> None:
         self._runs.fence_guards.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
 
-    def _cancel(self, namespec: str, run: Any) -> None:
+    def _cancel(self, namespec: str, run: object) -> None:
         self._tracker.cancel(namespec, command_from_json(run))
 
     def _target(self, namespec: str, command: RunCommand | None) -> ProcessHooks:
@@ -220,7 +223,7 @@ class SupervisorActions:
                 text += f". Hint: {fix}"
             raise RPCError(Faults.NO_FILE, text) from error
 
-    def _describe_execution(self, namespec: str, execution: Any, commands: list[str]) -> str:
+    def _describe_execution(self, namespec: str, execution: object, commands: list[str]) -> str:
         """Return the facts that the agent needs to check a process, as JSON.
 
         Times are in seconds, on the clock of `monotonic_ns`. `notify` is 'none' if the process was
@@ -256,12 +259,12 @@ class SupervisorActions:
             facts |= hooks.notify.describe()
         return json.dumps(facts)
 
-    def _record_check(self, namespec: str, execution: Any, outcome: str, reason: str) -> None:
+    def _record_check(self, namespec: str, execution: object, outcome: str, reason: str) -> None:
         checked = execution_from_json(execution)
         self._tracker.health.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
 
     def _restart_unhealthy(
-        self, namespec: str, execution: Any, has_worked: bool = True
+        self, namespec: str, execution: object, has_worked: bool = True
     ) -> str | None:
         """Restart an UNHEALTHY process, or return the time in seconds until that is allowed."""
         hooks = self._hooks(namespec)
@@ -290,10 +293,10 @@ class SupervisorActions:
         assert hooks is not None, "every process has hooks from its creation"
         return hooks
 
-    def _process(self, namespec: str) -> Any:
+    def _process(self, namespec: str) -> Subprocess:
         group_name, process_name = split_namespec(namespec)
         group = self._supervisord.process_groups.get(group_name)
-        process = group.processes.get(process_name) if group else None
+        process = group.processes.get(process_name) if group and process_name else None
         if process is None:
             raise RPCError(Faults.BAD_NAME, namespec)
         return process

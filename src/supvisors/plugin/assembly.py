@@ -7,10 +7,12 @@ import os
 import platform
 import socket
 from dataclasses import asdict, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from supervisor import events
+from supervisor.medusa.http_server import http_server
 from supervisor.options import VERSION
+from supervisor.process import Subprocess
 
 from supvisors import __version__
 from supvisors.plugin.actions import SupervisorActions, failed
@@ -35,9 +37,13 @@ from supvisors.plugin.tap.runtime_directory import RuntimeDirectory
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.update.group_update import GroupUpdate
+from supvisors.supervision.dispatcher import SocketMap
 from supvisors.supervision.liveness_probe import ProbePort
 from supvisors.supervision.run_json import instructions_from_json, report_to_json
 from supvisors.text.expansion import without_environment
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: The entry for `TapListener` in supervisord's list of HTTP servers. `family` is None so that
 #: Supervisor does not treat it as a unix or inet server.
@@ -73,7 +79,7 @@ class Assembly:
             self._why_absent, "internal error in the Supvisors plugin. Hint: see supervisord's log"
         )
         self._listener: TapListener | None = None
-        self._socket_map: dict[int, Any] = {}
+        self._socket_map: SocketMap = {}
         self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
         self._probe_port = ProbePort(
             guard,
@@ -82,18 +88,18 @@ class Assembly:
             guard.wrap(self._ended_runs, []),
         )
         self._heartbeat_s = 0.0
-        self._spawning: Any = None
-        self._supervisord: Any = None
+        self._spawning: Subprocess | None = None
+        self._supervisord: Supervisor  # set by `attach`
         self._accesses: list[RpcAccess] = []
         self._actions: SupervisorActions | None = None
         self._update: GroupUpdate | None = None
 
-    def attach(self, supervisord: Any) -> None:
+    def attach(self, supervisord: Supervisor) -> None:
         """Subscribe to the events of a supervisord that is starting or reloading.
 
         Further calls with the same `Supervisor` object do nothing.
         """
-        if self._supervisord is supervisord:
+        if getattr(self, "_supervisord", None) is supervisord:
             return
         self._supervisord = supervisord
         self._accesses = []
@@ -119,7 +125,7 @@ class Assembly:
             self._guard.log("error", access.why)
         return access
 
-    def _on_running(self, _event: Any) -> None:
+    def _on_running(self, _event: events.SupervisorRunningEvent) -> None:
         supervisord = self._supervisord
         self._guard.wrap(self._register_servers, None)()
         self._guard.wrap(self._forward_log_reopening, None)()
@@ -173,17 +179,17 @@ class Assembly:
         fence = self._guard.wrap(self.runs.fence, None)
         left_stops = self._guard.wrap(self._left_stops, dict[str, Any]())
 
-        def fork_unless_stopped() -> Any:
+        def fork_unless_stopped() -> int:
             if (hooks := hooks_of(self._spawning)) and hooks.namespec in left_stops():
                 raise OSError(errno.ECANCELED, os.strerror(errno.ECANCELED))
             return fork()
 
-        def stop_and_reap(*arguments: Any, **keywords: Any) -> Any:
+        def stop_and_reap(*arguments: Any, **keywords: Any) -> None:
             fence()  # a process that its guard has killed must not count as crashed
             if self._actions is not None:
                 for stop in left_stops().values():
                     self._guard.wrap(self._actions.perform, None)(stop)
-            return reap(*arguments, **keywords)
+            reap(*arguments, **keywords)
 
         options.fork = fork_unless_stopped
         self._supervisord.reap = stop_and_reap
@@ -260,9 +266,9 @@ class Assembly:
         """Attach the access policy to each HTTP server, before it accepts requests."""
         options = self._supervisord.options
         for (_, server), access in zip(options.httpservers, self._accesses, strict=False):
-            register_server(server, access, options.identifier)
+            register_server(cast(http_server, server), access, options.identifier)
 
-    def _on_tick(self, _event: Any) -> None:
+    def _on_tick(self, _event: events.Tick5Event) -> None:
         self._probe_port.poll()
         self._repair_files()
 
@@ -282,7 +288,7 @@ class Assembly:
         self._guard.wrap(self._directory.close, None)(is_last=is_last)
         self._guard.detach_logger()  # The log is closed now, and a reload creates a new one.
 
-    def _admit_spawn(self, process: Any) -> bool:
+    def _admit_spawn(self, process: Subprocess) -> bool:
         self._spawning = process
         if is_own_program(process):
             self._guard.wrap(self._directory.repair, None)()
@@ -292,8 +298,8 @@ class Assembly:
 
     def _hello(self) -> dict[str, Any]:
         supervisor_options = self._supervisord.options
-        collected: config_hook.ExpandedOptions = supervisor_options.supvisors
-        conf = supervisor_options.configfile
+        collected = supervisor_options.supvisors
+        conf: object = supervisor_options.configfile
         return {
             "type": "hello",
             "v": TAP_VERSION,
@@ -344,4 +350,6 @@ class Assembly:
         stopped would otherwise take fifteen seconds.
         """
         groups = self._supervisord.stop_groups
-        return bool(groups) and not groups[-1].get_unstopped_processes()
+        if not groups:
+            return False
+        return not groups[-1].get_unstopped_processes()

@@ -9,11 +9,13 @@ from __future__ import annotations
 import functools
 import traceback
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import ParamSpec, Protocol, TypeVar
 
 from supvisors.text.plain_text import printable, printable_lines
 
+P = ParamSpec("P")
 T = TypeVar("T")
+D = TypeVar("D")
 
 
 class Logger(Protocol):
@@ -63,12 +65,12 @@ class Guard:
         if self._logger is not None:
             getattr(self._logger, level)(printable(f"supvisors: {text}"))
 
-    def wrap(self, function: Callable[..., T], default: T) -> Callable[..., T]:
+    def wrap(self, function: Callable[P, T], default: D) -> Callable[P, T | D]:
         """Return a wrapper of `function` that reports an exception and then returns `default`."""
         where = getattr(function, "__qualname__", repr(function))
 
         @functools.wraps(function)
-        def guarded(*args: object, **kwargs: object) -> T:
+        def guarded(*args: P.args, **kwargs: P.kwargs) -> T | D:
             try:
                 return function(*args, **kwargs)
             except Exception:

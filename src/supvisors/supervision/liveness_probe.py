@@ -26,7 +26,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from supvisors.supervision.dispatcher import ReadDispatcher
+from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 
 #: The limit on authenticated connections. Above it, the longest idle one is closed.
 PEERS_MAX = 64
@@ -199,13 +199,13 @@ class ProbePort(ReadDispatcher):
         self._ended = ended
         self._host = ""
         self._port = 0
-        self._socket_map: dict[int, Any] | None = None
+        self._socket_map: SocketMap | None = None
         self._sock: socket.socket | None = None
         self._clients: list[ProbeClient] = []
         self._is_full = False
         self._is_inherited = False
 
-    def begin(self, socket_map: dict[int, Any]) -> None:
+    def begin(self, socket_map: SocketMap) -> None:
         """Start listening after a start or reload of supervisord, if the endpoint is known."""
         self._socket_map = socket_map
         self._listen()

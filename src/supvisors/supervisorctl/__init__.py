@@ -29,7 +29,7 @@ __all__ = ["SupvisorsControllerPlugin", "make_supvisors_controller_plugin", "pre
 _Method = Callable[..., None]
 
 
-class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # it has no types
+class SupvisorsControllerPlugin(ControllerPluginBase):
     """The plugin object. `add_commands` gives it `do_NAME` and `help_NAME` for each command."""
 
     @classmethod

@@ -25,5 +25,5 @@ def install(_supervisord: Any) -> object:
             time.sleep(POLL_S)
         return spawn(process)
 
-    Subprocess.spawn = spawn_when_released
+    Subprocess.spawn = spawn_when_released  # type: ignore[method-assign, assignment]
     return object()

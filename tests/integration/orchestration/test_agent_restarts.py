@@ -99,6 +99,7 @@ def test_program_returns_with_a_host_that_died_before_it_reported_an_update(
     transport = SupervisorTransport(None, None, f"unix://{directory}/supervisor.sock")
     updater = ServerProxy("http://127.0.0.1", transport).supervisor  # an update uses one connection
     updater.stopProcessGroup("shop")
+    assert transport.connection is not None
     with closing(transport.connection):
         scenario.wait_shown("shop:db", "STOPPED", "alpha", "beta")
         scenario.stop_agents("gamma")

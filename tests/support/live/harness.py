@@ -215,7 +215,7 @@ def listen(
         context.term()
 
 
-class OneCallTransport(SupervisorTransport):  # type: ignore[misc]  # it has no types
+class OneCallTransport(SupervisorTransport):
     """Supervisor's XML-RPC transport, changed to close the connection after each call."""
 
     def request(self, *arguments: Any, **options: Any) -> Any:

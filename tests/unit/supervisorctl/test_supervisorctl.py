@@ -55,7 +55,7 @@ def run(
     factory: Any = make_supvisors_controller_plugin,
 ) -> tuple[str, int]:
     """Run a line of supervisorctl; return what it prints, and its exit status."""
-    options = SimpleNamespace(
+    options: Any = SimpleNamespace(
         prompt="supervisor",
         plugin_factories=[
             ("default", DefaultControllerPlugin, {}),
@@ -384,7 +384,7 @@ def test_a_classic_alias_rejects_missing_arguments(server: Server, line: str) ->
     ],
 )
 def test_start_shows_a_rejection_whatever_its_wording(text: str, shown: str) -> None:
-    own = DefaultControllerPlugin(None)
+    own = DefaultControllerPlugin(None)  # type: ignore[arg-type]  # it prints nothing here
     _explain_rejections(own)
     fault = {"status": Faults.SPAWN_ERROR, "description": f"SPAWN_ERROR: {text}"}
     assert own._startresult({**fault, "group": "shop", "name": "db"}) == f"shop:db: ERROR ({shown})"

@@ -238,7 +238,7 @@ class _SingleSectionParser:
         return getattr(self._parser, name)
 
 
-class _Reader(ServerOptions):  # type: ignore[misc]
+class _Reader(ServerOptions):
     """Supervisor's configuration reader, changed to record errors and continue."""
 
     def __init__(self, file: str, added: str, running: Interpreter | None) -> None:

@@ -24,7 +24,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
-from supervisor.options import ProcessConfig, ServerOptions
+from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 import supvisors
 from supvisors.plugin.config.rule_sections import ADDRESS_SECTION, attach_sections, sections_of
@@ -169,7 +169,7 @@ class ExpandedOptions:
 
 
 def collect(
-    parser: Any,
+    parser: UnhosedConfigParser,
     configfile: str | None,
     here: str | None,
     environ_expansions: Mapping[str, str],
@@ -229,7 +229,7 @@ def collect(
     return replace(found, state_dir=state_dir)
 
 
-def _written(parser: Any, section: str) -> dict[str, str]:
+def _written(parser: UnhosedConfigParser, section: str) -> dict[str, str]:
     """Return the options of a section before expansion."""
     names = parser.options(section) if parser.has_section(section) else ()
     return {name: parser.get(section, name) for name in names}
@@ -248,7 +248,7 @@ def _absolute(option: str, value: str, directory: str) -> str:
     return " ".join(os.path.join(directory, path) for path in paths)
 
 
-def _inet_address(parser: Any, expansions: Mapping[str, object]) -> dict[str, Any]:
+def _inet_address(parser: UnhosedConfigParser, expansions: Mapping[str, object]) -> dict[str, Any]:
     """Return `http_host` and `http_port` of the first `[inet_http_server]`, if it is valid."""
     section = next((name for name in parser.sections() if name.startswith("inet_http_server")), "")
     try:
@@ -259,7 +259,7 @@ def _inet_address(parser: Any, expansions: Mapping[str, object]) -> dict[str, An
         return {}
 
 
-def _has_fixed_addresses(parser: Any) -> bool:
+def _has_fixed_addresses(parser: UnhosedConfigParser) -> bool:
     """Return whether the addresses of supervisord's HTTP servers depend only on the file.
 
     They do not if they use a variable or a relative socket path.
@@ -275,7 +275,7 @@ def _has_fixed_addresses(parser: Any) -> bool:
 
 
 def _default_state_dir(
-    parser: Any, configfile: str, user: str, expansions: Mapping[str, object]
+    parser: UnhosedConfigParser, configfile: str, user: str, expansions: Mapping[str, object]
 ) -> str | None:
     """Return the default `state_dir`, or None if there is none or the configuration is invalid."""
     if not parser.has_section("supervisord"):
@@ -292,7 +292,10 @@ def _default_state_dir(
 
 
 def collect_http_options(
-    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+    parser: UnhosedConfigParser,
+    configfile: str | None,
+    here: str | None,
+    environ_expansions: Mapping[str, str],
 ) -> dict[str, dict[str, Any]]:
     """Return the HTTP server's options by section, as JSON with `file`, `options`, `problems`."""
     names = [SECTION, *(name for name in parser.sections() if name.startswith(HOOK_PREFIX))]
@@ -307,7 +310,10 @@ def collect_http_options(
 
 
 def collect_checks(
-    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+    parser: UnhosedConfigParser,
+    configfile: str | None,
+    here: str | None,
+    environ_expansions: Mapping[str, str],
 ) -> dict[str, ExpandedOptions]:
     """Return the options of each `[supvisors_check:NAME]` section, by NAME."""
     source = (parser, configfile, here, environ_expansions)
@@ -334,7 +340,7 @@ def allows_root(section: ExpandedOptions) -> bool:
     return section.options.get("allow_root", "").strip().lower() in TRUTHY_STRINGS
 
 
-def loads_plugin(parser: Any) -> bool:
+def loads_plugin(parser: UnhosedConfigParser) -> bool:
     """Return whether the configuration loads this plugin."""
     return any(
         section.startswith("rpcinterface:")
@@ -343,7 +349,7 @@ def loads_plugin(parser: Any) -> bool:
     )
 
 
-def has_http_server(parser: Any) -> bool:
+def has_http_server(parser: UnhosedConfigParser) -> bool:
     """Return whether supervisord has an HTTP server. Without one it never calls our factory."""
     return any(
         section.startswith(("unix_http_server", "inet_http_server"))
@@ -351,7 +357,9 @@ def has_http_server(parser: Any) -> bool:
     )
 
 
-def add_agent_program(parser: Any, user: str = "", *, has_http_program: bool = False) -> None:
+def add_agent_program(
+    parser: UnhosedConfigParser, user: str = "", *, has_http_program: bool = False
+) -> None:
     """Add `[program:supvisors]`, or add our variables to it if the user has defined it."""
     variables = {TAP_VARIABLE: PATHS.tap} | (
         {CONTROL_SOCKET_VARIABLE: PATHS.control_socket} if has_http_program else {}
@@ -360,7 +368,7 @@ def add_agent_program(parser: Any, user: str = "", *, has_http_program: bool = F
     _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
 
 
-def add_http_program(parser: Any, sections: Mapping[str, object]) -> None:
+def add_http_program(parser: UnhosedConfigParser, sections: Mapping[str, object]) -> None:
     """Add `[program:supvisors_http]`, or add our variables to it if the user has defined it.
 
     The options are passed in the program's environment, so `supervisorctl update` applies a change.
@@ -375,7 +383,11 @@ def add_http_program(parser: Any, sections: Mapping[str, object]) -> None:
 
 
 def _add_program(
-    parser: Any, section: str, module: str, variables: Mapping[str, str], **options: str
+    parser: UnhosedConfigParser,
+    section: str,
+    module: str,
+    variables: Mapping[str, str],
+    **options: str,
 ) -> None:
     ours = ",".join(f'{name}="{_escape(value)}"' for name, value in variables.items())
     if parser.has_section(section):
@@ -415,7 +427,7 @@ def user_problem(user: str, supervisord_user: str | None) -> str:
     return ""
 
 
-def _shield_interpreter(options: Any, groups: list[Any]) -> None:
+def _shield_interpreter(options: ServerOptions, groups: list[ProcessGroupConfig]) -> None:
     """Keep the applications' PYTHONPATH, PYTHONHOME and the like away from our programs.
 
     Supervisor adds `[supervisord] environment` to every program. Ours run on supervisord's
@@ -430,7 +442,9 @@ def _shield_interpreter(options: Any, groups: list[Any]) -> None:
             config.environment = own | config.environment
 
 
-def _read_rule_options(options: Any, parser: Any, groups: list[Any]) -> None:
+def _read_rule_options(
+    options: ServerOptions, parser: UnhosedConfigParser, groups: list[ProcessGroupConfig]
+) -> None:
     options.supvisors_sections = {}
     options.supvisors_option_names = {}
     if loads_plugin(parser):
@@ -442,11 +456,11 @@ def _read_rule_options(options: Any, parser: Any, groups: list[Any]) -> None:
                 options.supvisors_option_names |= dict.fromkeys(parser.options(header), header)
 
 
-def _final_uid(options: Any) -> int:
+def _final_uid(options: ServerOptions) -> int:
     """Return the user that supervisord runs as once it has dropped its privileges."""
     user = options.user or options.configroot.supervisord.user
     try:
-        return int(name_to_uid(user)) if user else os.geteuid()
+        return name_to_uid(user) if user else os.geteuid()
     except ValueError:  # Supervisor rejects the configuration
         return os.geteuid()
 
@@ -459,11 +473,11 @@ def install(guard: Guard) -> None:
     `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, those of the
     checks in `supvisors_checks`, and the `GroupSections` in `supvisors_sections`.
     """
-    original: Callable[..., Any] = ServerOptions.process_groups_from_parser
+    original = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):
         return
 
-    def prepare(options: Any, parser: Any) -> None:
+    def prepare(options: ServerOptions, parser: UnhosedConfigParser) -> None:
         options.supvisors = ExpandedOptions()
         options.supvisors_checks = {}
         if not loads_plugin(parser):
@@ -490,7 +504,9 @@ def install(guard: Guard) -> None:
             add_http_program(parser, collect_http_options(*source))
 
     @functools.wraps(original)
-    def process_groups_from_parser(self: Any, parser: Any) -> Any:
+    def process_groups_from_parser(
+        self: ServerOptions, parser: UnhosedConfigParser
+    ) -> list[ProcessGroupConfig]:
         guard.wrap(prepare, None)(self, parser)
         groups = original(self, parser)
         guard.wrap(_read_rule_options, None)(self, parser, groups)
@@ -504,12 +520,16 @@ def install(guard: Guard) -> None:
 
 def _install_numbering(guard: Guard) -> None:
     """Make Supervisor's parser record the index of each process, which it would otherwise drop."""
-    original: Callable[..., Any] = ServerOptions.processes_from_section
+    original = ServerOptions.processes_from_section
 
     @functools.wraps(original)
     def processes_from_section(
-        self: Any, parser: Any, section: str, group_name: str, klass: Any = None
-    ) -> Any:
+        self: ServerOptions,
+        parser: UnhosedConfigParser,
+        section: str,
+        group_name: str,
+        klass: Callable[..., ProcessConfig] | None = None,
+    ) -> list[ProcessConfig]:
         factory = ConfigFactory(klass)
         configs = original(self, parser, section, group_name, factory)
         guard.wrap(factory.number, None)(parser, section)
@@ -527,15 +547,15 @@ class ConfigFactory:
         klass: Supervisor's class for the configurations, or None for that of a plain program.
     """
 
-    def __init__(self, klass: Any) -> None:
+    def __init__(self, klass: Callable[..., ProcessConfig] | None) -> None:
         self._klass = klass or ProcessConfig
-        self._created: list[Any] = []
+        self._created: list[ProcessConfig] = []
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+    def __call__(self, *args: Any, **kwargs: Any) -> ProcessConfig:
         self._created.append(self._klass(*args, **kwargs))
         return self._created[-1]
 
-    def number(self, parser: Any, section: str) -> None:
+    def number(self, parser: UnhosedConfigParser, section: str) -> None:
         """Store the section and `process_num`, and the index if `process_name` uses the number."""
         for config in self._created:
             config.supvisors_section = section
@@ -548,17 +568,17 @@ class ConfigFactory:
                 config.supvisors_index = index
 
 
-def index_of(config: Any) -> int | None:
+def index_of(config: ProcessConfig) -> int | None:
     """Return `process_num` minus `numprocs_start`, or None if the process name does not use it."""
     return getattr(config, "supvisors_index", None)
 
 
-def process_num_of(config: Any) -> int:
+def process_num_of(config: ProcessConfig) -> int:
     """Return the value of `%(process_num)d` for a process."""
     return getattr(config, "supvisors_process_num", 0)
 
 
-def section_of(config: Any) -> str:
+def section_of(config: ProcessConfig) -> str:
     """Return the name of the section that defines a process, such as `program:web`."""
     return getattr(config, "supvisors_section", "")
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 import os
 from dataclasses import replace
-from typing import Any
+
+from supervisor.options import ServerOptions
 
 from supvisors.plugin.config.config_hook import PATHS
 from supvisors.supervision.instance import Instance, configured, owner_of, pid_namespace
@@ -13,7 +14,7 @@ from supvisors.supervision.pid_table import boot_id, start_time
 from supvisors.supervision.state_dir import other_owner
 
 
-def own_instance(options: Any) -> Instance:
+def own_instance(options: ServerOptions) -> Instance:
     """Return the `Instance` that identifies this supervisord, given its `ServerOptions`."""
     return replace(
         _resolved_paths(options),
@@ -29,15 +30,16 @@ def own_instance(options: Any) -> Instance:
 
 
 @functools.lru_cache(maxsize=1)
-def _resolved_paths(options: Any) -> Instance:
+def _resolved_paths(options: ServerOptions) -> Instance:
     """Follow the links once for each start or reload, because their file system may hang later."""
     # A relative path no longer leads to the file once supervisord has changed its directory.
-    name = os.path.basename(options.configfile) if isinstance(options.configfile, str) else ""
+    file: object = options.configfile
+    name = os.path.basename(file) if isinstance(file, str) else ""
     conf = os.path.join(options.here or "", name)
     return configured(conf, options.pidfile, options.server_configs)
 
 
-def state_dir_conflict(options: Any) -> str:
+def state_dir_conflict(options: ServerOptions) -> str:
     """Return an error message if `state_dir` belongs to another supervisord, otherwise ''.
 
     An earlier run of this supervisord that is still exiting is no conflict here: its stopped

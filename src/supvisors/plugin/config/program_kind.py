@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Final
+from typing import Final
 
 from supervisor.datatypes import RestartUnconditionally
+from supervisor.options import ProcessConfig
 
 from supvisors.domain.runs import ProgramKind
 
 _FLOATING_IP: Final = re.compile(r"""(^|[\s/'"])supvisors(-|\.floating_)ip['"]?\s""")
 
 
-def kind_of(config: Any) -> ProgramKind:
+def kind_of(config: ProcessConfig) -> ProgramKind:
     """Return the kind of the program that a `ProcessConfig` of Supervisor describes."""
     if _FLOATING_IP.search(config.command or ""):
         return ProgramKind.FLOATING_ADDRESS

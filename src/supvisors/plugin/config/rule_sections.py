@@ -11,9 +11,9 @@ import re
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final
+from typing import Final
 
-from supervisor.options import ProcessGroupConfig, UnhosedConfigParser
+from supervisor.options import ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 from supvisors.domain.sections import ADDRESS_PROCESS, RULE_OPTIONS, Section
 from supvisors.files.reading import opened
@@ -24,18 +24,20 @@ _EXPANSION: Final = re.compile(r"%\((\w+)\)[^a-zA-Z]*[a-zA-Z]")
 _HEADER_OR_OPTION: Final = re.compile(r"\s*(?:\[([^]]+)\]|(\w+)\s*[=:])")
 
 
-def sections_of(group_config: Any) -> tuple[Section, ...]:
+def sections_of(group_config: ProcessGroupConfig | None) -> tuple[Section, ...]:
     """Return the sections with rules that belong to a group's configuration, if any."""
     return getattr(group_config, "supvisors_sections", ())
 
 
 def attach_sections(
-    options: Any, parser: Any, groups: Iterable[Any], python: Sequence[str]
+    options: ServerOptions,
+    parser: UnhosedConfigParser,
+    groups: Iterable[ProcessGroupConfig],
+    python: Sequence[str],
 ) -> None:
     """Store the result of `sections_of` in the group configurations that Supervisor has parsed.
 
     Args:
-        options: Supervisor's `ServerOptions`.
         python: the command of the interpreter that runs `supvisors-ip`.
     """
     lines_of = functools.cache(_line_numbers)
@@ -71,7 +73,7 @@ def attach_sections(
         group.supvisors_sections = first, *(each for each in others if each.options)
 
 
-def _add_address(options: Any, group: Any, command: list[str]) -> None:
+def _add_address(options: ServerOptions, group: ProcessGroupConfig, command: list[str]) -> None:
     is_taken = any(each.name == ADDRESS_PROCESS for each in group.process_configs)
     if type(group) is ProcessGroupConfig and not is_taken:
         parser = UnhosedConfigParser()

@@ -51,11 +51,11 @@ class Causes:
         finally:
             self._requested_cause = None
 
-    def run_automatically(self, transition: Callable[[], object]) -> object:
+    def run_automatically(self, transition: Callable[[], None]) -> None:
         """Call Supervisor's `transition`, and treat any start during the call as automatic."""
         self.is_automatic = True
         try:
-            return transition()
+            transition()
         finally:
             self.is_automatic = False
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Generator
-from typing import Any, Final
+from typing import Final
 
 from supervisor.http import NOT_DONE_YET
 from supervisor.xmlrpc import Faults, RPCError
@@ -43,7 +43,7 @@ class FailoverStart:
         runs: RunControl,
         calls: PendingCalls,
         hooks: ProcessHooks,
-        start_here: Callable[[], Any],
+        start_here: Callable[[], object],
         *,
         wait: bool,
     ) -> None:
@@ -57,11 +57,11 @@ class FailoverStart:
         self._start_here = start_here
         self._wait = wait
 
-    def begin(self) -> Any:
+    def begin(self) -> object:
         """Return True or a deferred response, or raise `RPCError`, as `startProcess` does."""
         steps = self._steps()
 
-        def poll() -> Any:
+        def poll() -> object:
             return next(steps, True) or NOT_DONE_YET
 
         poll.delay = POLL_S  # type: ignore[attr-defined]
@@ -149,6 +149,6 @@ def _until(condition: Callable[[], bool], limit_s: float) -> _Steps:
         yield
 
 
-def _until_done(response: Any) -> _Steps:
+def _until_done(response: object) -> _Steps:
     while callable(response) and response() is NOT_DONE_YET:
         yield

@@ -9,7 +9,9 @@ import socket
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from typing import Any, Final
+from typing import Final
+
+from supervisor.options import ServerOptions
 
 from supvisors.plugin.control.notify_socket import bind_for_user
 from supvisors.plugin.guard import Guard
@@ -110,7 +112,9 @@ class FenceGuards:
         self._directory = directory
         self._guards: dict[int, FenceGuard] = {}
 
-    def for_spawn(self, namespec: str, permit_s: int, options: Any, agent_uid: int) -> FenceGuard:
+    def for_spawn(
+        self, namespec: str, permit_s: int, options: ServerOptions, agent_uid: int
+    ) -> FenceGuard:
         """Return the armed guard for a program's next process.
 
         Raises:

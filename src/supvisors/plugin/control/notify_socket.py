@@ -15,7 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from supvisors.plugin.guard import Guard
-from supvisors.supervision.dispatcher import ReadDispatcher
+from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 from supvisors.supervision.pid_table_files import NOTIFY_PREFIX
 
 #: How many datagrams are read from one socket in one iteration of supervisord's loop.
@@ -105,10 +105,10 @@ class NotifySocket(ReadDispatcher):
         self._on_news = on_news
         self._path = ""
         self._sock: socket.socket | None = None
-        self._socket_map: dict[int, Any] = {}
+        self._socket_map: SocketMap = {}
         self._budget = DATAGRAMS_MAX
 
-    def open(self, directory: str, uid: int | None, socket_map: dict[int, Any]) -> None:
+    def open(self, directory: str, uid: int | None, socket_map: SocketMap) -> None:
         """Create the socket for the user `uid`, in a directory that only supervisord can change.
 
         Raises:

@@ -15,11 +15,12 @@ import shlex
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.loggers import FileHandler
 from supervisor.options import ProcessException, split_namespec
+from supervisor.process import ProcessGroupBase, Subprocess
 from supervisor.states import STOPPED_STATES, ProcessStates
 
 from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause
@@ -31,6 +32,9 @@ from supvisors.plugin.control.process_health import ProcessHealth
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.logs.log_reading import ProgramLog
 from supvisors.plugin.rpc.callers import is_local
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 ATTRIBUTE = "supvisors"
 CHANNELS = ("stdout", "stderr")
@@ -62,7 +66,6 @@ class ProcessHooks:
     """Wraps one of Supervisor's processes to capture its PID, exit status and reasons for changes.
 
     Args:
-        process: Supervisor's `Subprocess`.
         admit_spawn: called before each spawn; returns False to prevent it.
         flush: records the STARTING event that was deferred until the PID is known.
         defers_exit: returns whether to hide an exit from Supervisor until the process group is
@@ -83,9 +86,9 @@ class ProcessHooks:
 
     def __init__(
         self,
-        process: Any,
+        process: Subprocess,
         guard: Guard,
-        admit_spawn: Callable[[Any], bool],
+        admit_spawn: Callable[[Subprocess], bool],
         flush: Callable[[ProcessHooks], None],
         defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
         instruction_of: Callable[[str], Instruction],
@@ -133,7 +136,7 @@ class ProcessHooks:
         spawn = process.spawn
         spawn_as_child = process._spawn_as_child
 
-        def spawn_with_pid() -> Any:
+        def spawn_with_pid() -> int | None:
             if not self._admit_spawn(process):
                 return None
             self.spawns += 1
@@ -144,7 +147,7 @@ class ProcessHooks:
                 self._flush(self)
                 watch_logs()
 
-        def prepare_and_exec(*arguments: Any) -> Any:
+        def prepare_and_exec(*arguments: Any, **keywords: Any) -> None:
             # This is the forked child, in which no exception may return to supervisord's loop.
             with contextlib.suppress(Exception):
                 if self.notify is not None:
@@ -154,7 +157,7 @@ class ProcessHooks:
                     self._fence_guard.add_this_process(process.config.stopsignal)
             except Exception:  # it must not run without its guard
                 os._exit(127)
-            return spawn_as_child(*arguments)
+            spawn_as_child(*arguments, **keywords)
 
         process.spawn = spawn_with_pid
         process._spawn_as_child = prepare_and_exec
@@ -163,7 +166,7 @@ class ProcessHooks:
         process = self.process
         finish = process.finish
 
-        def finish_with_status(pid: int, status: int) -> Any:
+        def finish_with_status(pid: int, status: int) -> None:
             self._wait_status = status
             self._is_exit_deferred = False
             started_s = process.laststart
@@ -171,15 +174,16 @@ class ProcessHooks:
             if instruction.is_scheduled or (self.is_expected(status) and instruction.is_one_shot):
                 process.laststart -= process.config.startsecs  # or Supervisor would run it again
             try:
-                return finish(pid, status)
+                finish(pid, status)
             finally:
                 process.laststart = started_s
                 self._wait_status = None
 
-        def finish_unless_deferred(pid: int, status: int) -> Any:
-            finish_now = functools.partial(finish_with_status, pid, status)
-            self._is_exit_deferred = self._defers_exit(self, pid, status, finish_now)
-            return None if self._is_exit_deferred else finish_now()
+        def finish_unless_deferred(pid: int, sts: int) -> None:
+            finish_now = functools.partial(finish_with_status, pid, sts)
+            self._is_exit_deferred = self._defers_exit(self, pid, sts, finish_now)
+            if not self._is_exit_deferred:
+                finish_now()
 
         process.finish = finish_unless_deferred
 
@@ -187,7 +191,7 @@ class ProcessHooks:
         process = self.process
         get_execv_args = process.get_execv_args
 
-        def execv_args_with_extra() -> Any:
+        def execv_args_with_extra() -> tuple[str, list[str]]:
             filename, argv = get_execv_args()
             # `startProcess` calls this to validate the command before it spawns. Unless the agent
             # made that call, this is a plain start without extra arguments.
@@ -228,13 +232,14 @@ class ProcessHooks:
         stop = process.stop
         transition = process.transition
 
-        def stop_with_cause() -> Any:
+        def stop_with_cause() -> str | None:
             record_stop(process.config.options.mood)
             return stop()
 
-        def automatic_transition() -> Any:
+        def automatic_transition() -> None:
             # Supervisor would send SIGKILL to a PID that it has already reaped.
-            return None if self._is_exit_deferred else causes.run_automatically(transition)
+            if not self._is_exit_deferred:
+                causes.run_automatically(transition)
 
         process.stop = stop_with_cause
         process.transition = automatic_transition
@@ -255,7 +260,7 @@ class ProcessHooks:
             shlex.split(extra_args)
             self.extra_args = self.extra_args or extra_args
 
-    def start_with_args(self, extra_args: str, start: Callable[[], Any]) -> Any:
+    def start_with_args(self, extra_args: str, start: Callable[[], object]) -> object:
         """Call `start` with `extra_args` added to the command line.
 
         The arguments apply to this run and to Supervisor's automatic restarts of it.
@@ -390,26 +395,26 @@ class ProcessHooks:
         }
 
 
-def spawn_error_of(process: Any) -> str:
+def spawn_error_of(process: Subprocess) -> str:
     """Return why Supervisor could not start a process, without its command line; '' if it could."""
     return without_command_line(process.spawnerr or "", process.config.command)
 
 
-def hooks_of(process: Any) -> ProcessHooks | None:
+def hooks_of(process: Subprocess | None) -> ProcessHooks | None:
     """Return the `ProcessHooks` that the plugin has attached to a `Subprocess`, or None."""
     return getattr(process, ATTRIBUTE, None)
 
 
-def hooks_in(group: Any) -> list[ProcessHooks]:
+def hooks_in(group: ProcessGroupBase | None) -> list[ProcessHooks]:
     """Return the `ProcessHooks` of the processes in one of Supervisor's groups, or [] for None."""
     return list(filter(None, map(hooks_of, group.processes.values()))) if group else []
 
 
-def find_hooks(supervisord: Any, name: str) -> ProcessHooks | None:
+def find_hooks(supervisord: Supervisor, name: str) -> ProcessHooks | None:
     """Return the `ProcessHooks` of the process with this name or namespec, or None."""
     group_name, process_name = split_namespec(name)
     group = supervisord.process_groups.get(group_name)
-    return hooks_of(group.processes.get(process_name)) if group else None
+    return hooks_of(group.processes.get(process_name)) if group and process_name else None
 
 
 def monotonic_ns() -> int:

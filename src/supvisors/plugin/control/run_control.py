@@ -12,8 +12,9 @@ import time
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
+from supervisor.process import Subprocess
 from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
@@ -46,6 +47,9 @@ from supvisors.supervision.process_group import ProcessGroup
 from supvisors.supervision.process_tree import ProcessTree, has_other_end
 from supvisors.supervision.runs.conditions import Rejection
 from supvisors.supervision.runs.tracker import RunTracker
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 GROUP_POLL_S: Final = 0.02
 KILL_REPEAT_S: Final = 1.0
@@ -133,7 +137,8 @@ class RunControl:
         self.files = RunFiles(guard)
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
         self._guard = guard
-        self._supervisord: Any = None
+        self._supervisord: Supervisor  # set by `begin`
+        self._has_begun = False
         self._wakeups: Wakeups | None = None
         self._is_instructed = False
         self._remainders: list[_Remainder] = []
@@ -151,9 +156,10 @@ class RunControl:
 
     # --- supervisord -----------------------------------------------------------------------
 
-    def begin(self, supervisord: Any, wakeups: Wakeups) -> None:
+    def begin(self, supervisord: Supervisor, wakeups: Wakeups) -> None:
         """Load the saved state, before a supervisord that starts or reloads spawns anything."""
-        is_first = self._supervisord is None
+        is_first = not self._has_begun
+        self._has_begun = True
         self._supervisord = supervisord
         self._wakeups = wakeups
         if not is_first:
@@ -350,7 +356,7 @@ class RunControl:
         self._guard.log("warn", f"rejected a start command: {text}")
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
 
-    def is_skipped_by_start_all(self, process: Any) -> bool:
+    def is_skipped_by_start_all(self, process: Subprocess) -> bool:
         """Return whether `start all` must skip a stopped program that belongs on other hosts.
 
         A skipped program is logged.
@@ -390,7 +396,7 @@ class RunControl:
 
     def _autostart(self, hooks: ProcessHooks) -> bool:
         group = hooks.process.group
-        if self._supervisord.process_groups.get(hooks.group) is not group:
+        if group is None or self._supervisord.process_groups.get(hooks.group) is not group:
             return False  # Supervisor visits a group once more after its removal
         rejection = self.tracker.autostart(
             hooks.namespec, has_failover=bool(sections_of(group.config))
@@ -625,7 +631,7 @@ class RunControl:
                 self._check_gone(remainder.namespec)
         self._schedule_poll()  # also after the last one, because `autorestart` may wait for it
 
-    def _process(self, namespec: str) -> Any:
+    def _process(self, namespec: str) -> Subprocess | None:
         group_name, _, name = namespec.partition(":")
         group = self._supervisord.process_groups.get(group_name)
         return group.processes.get(name) if group is not None else None

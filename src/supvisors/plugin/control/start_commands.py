@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import copy
 import functools
-from collections.abc import Callable
-from typing import Any
 
 from supervisor import rpcinterface
+from supervisor.process import Subprocess
+from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES
 
 from supvisors.plugin.control.failover_start import FailoverStart
@@ -27,9 +27,9 @@ def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) ->
     `startProcess` records the start, passes it to the master or rejects it with a reason.
     `start all` skips the programs that belong on other hosts.
     """
-    interface = rpcinterface.SupervisorNamespaceRPCInterface
-    start_one: Callable[..., Any] = interface.startProcess
-    start_all: Callable[..., Any] = interface.startAllProcesses
+    interface = SupervisorNamespaceRPCInterface
+    start_one = interface.startProcess
+    start_all = interface.startAllProcesses
     if hasattr(start_one, "supvisors"):
         return
     find = guard.wrap(find_hooks, None)
@@ -38,12 +38,12 @@ def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) ->
     is_placed_by_master = guard.wrap(runs.tracker.failover.is_placed_by_master, False)
 
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
-    def startProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
+    def startProcess(self: SupervisorNamespaceRPCInterface, name: str, wait: bool = True) -> object:  # noqa: N802
         hooks = find(self.supervisord, name)
         if hooks is None or hooks.is_started_by_agent:
             return start_one(self, name, wait)
 
-        def start_here() -> Any:
+        def start_here() -> object:
             with runs.starting(hooks):
                 return start_one(self, name, wait)
 
@@ -52,14 +52,14 @@ def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) ->
         return start_here()
 
     @functools.wraps(start_all)
-    def startAllProcesses(self: Any, wait: bool = True) -> Any:  # noqa: N802
+    def startAllProcesses(self: SupervisorNamespaceRPCInterface, wait: bool = True) -> object:  # noqa: N802
         filtered = copy.copy(self)
         filtered._getAllProcesses = lambda lexical=False: [
             pair for pair in self._getAllProcesses(lexical) if not is_skipped(pair[1])
         ]
         return start_all(filtered, wait)
 
-    def needs_start(process: Any) -> bool:
+    def needs_start(process: Subprocess) -> bool:
         hooks = hooks_of(process)
         if hooks is not None and is_job_of_other_host(hooks.namespec):
             return False

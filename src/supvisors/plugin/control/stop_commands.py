@@ -7,11 +7,11 @@ started again, although an operator wants it stopped.
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
-from typing import Any
 
 from supervisor import rpcinterface
 from supervisor.http import NOT_DONE_YET
+from supervisor.process import Subprocess
+from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 
 from supvisors.domain.runs import ACTIVE_PHASES
 from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks, hooks_of
@@ -19,36 +19,38 @@ from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
 
 
-def _until_next_spawn(hooks: ProcessHooks, response: Any) -> Any:
+def _until_next_spawn(hooks: ProcessHooks, response: object) -> object:
     """End the wait for a stop also if the master has started the process between two polls."""
+    if not callable(response):
+        return response
     spawns = hooks.spawns
 
     @functools.wraps(response)
-    def poll() -> Any:
+    def poll() -> object:
         return hooks.spawns != spawns or response()
 
-    return poll if callable(response) else response
+    return poll
 
 
 def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
     """Patch Supervisor's stop commands to treat a process that is being restarted as running."""
-    interface = rpcinterface.SupervisorNamespaceRPCInterface
-    stop_one: Callable[..., Any] = interface.stopProcess
-    is_running: Callable[[Any], bool] = rpcinterface.isRunning
+    interface = SupervisorNamespaceRPCInterface
+    stop_one = interface.stopProcess
+    is_running = rpcinterface.isRunning
     if hasattr(stop_one, "supvisors"):
         return
     find = guard.wrap(find_hooks, None)
     cancel_restart = guard.wrap(runs.cancel_restart, False)
 
     @functools.wraps(stop_one)  # Supervisor shows the docstring to its users
-    def stopProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
+    def stopProcess(self: SupervisorNamespaceRPCInterface, name: str, wait: bool = True) -> object:  # noqa: N802
         hooks = find(self.supervisord, name)
         if hooks is None:
             return stop_one(self, name, wait)
         if not cancel_restart(hooks):
             return _until_next_spawn(hooks, stop_one(self, name, wait))
 
-        def wait_until_stopped() -> Any:
+        def wait_until_stopped() -> object:
             run = runs.tracker.run(hooks.namespec)
             is_ending = run is not None and run.is_alive and run.phase not in ACTIVE_PHASES
             return NOT_DONE_YET if is_ending else True
@@ -56,7 +58,7 @@ def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
         wait_until_stopped.delay = 0  # type: ignore[attr-defined]
         return wait_until_stopped if wait else True
 
-    def is_running_or_restarting(process: Any) -> bool:
+    def is_running_or_restarting(process: Subprocess) -> bool:
         hooks = hooks_of(process)
         is_restarting = hooks is not None and runs.tracker.is_between_runs(hooks.namespec)
         return is_restarting or is_running(process)

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import copy
+import functools
 import time
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
+
+from supervisor.process import ProcessGroupBase
 
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.guard import Guard
@@ -23,13 +26,13 @@ def next_to_stop(tracker: RunTracker, alive: Iterable[ProcessHooks]) -> list[Pro
     return [hooks for hooks, order in orders.items() if order == first]
 
 
-def application_order(tracker: RunTracker, group: Any) -> tuple[int, ...]:
+def application_order(tracker: RunTracker, group: ProcessGroupBase | None) -> tuple[int, ...]:
     """Return `Instruction.application_order` for a group, or () if the rules do not manage it."""
     orders = (tracker.instruction(hooks.namespec).application_order for hooks in hooks_in(group))
     return next(filter(None, orders), ())
 
 
-def order_shutdown(guard: Guard, tracker: RunTracker, groups: list[Any]) -> None:
+def order_shutdown(guard: Guard, tracker: RunTracker, groups: list[ProcessGroupBase]) -> None:
     """Make a shutdown or reload follow the rules. Unmanaged groups keep their places.
 
     Args:
@@ -37,7 +40,7 @@ def order_shutdown(guard: Guard, tracker: RunTracker, groups: list[Any]) -> None
     """
     deadline_s = time.monotonic() + ORDERED_SHUTDOWN_MAX_S
 
-    def stop_next(group: Any) -> bool:
+    def stop_next(group: ProcessGroupBase) -> bool:
         if time.monotonic() > deadline_s:
             return False
         due = next_to_stop(tracker, (hooks for hooks in hooks_in(group) if not hooks.is_stopped))
@@ -47,8 +50,13 @@ def order_shutdown(guard: Guard, tracker: RunTracker, groups: list[Any]) -> None
         return True
 
     stop_in_order = guard.wrap(stop_next, False)
+
+    def stop_all(group: ProcessGroupBase) -> None:
+        if not stop_in_order(group):
+            type(group).stop_all(group)
+
     managed = {index: each for index, each in enumerate(groups) if application_order(tracker, each)}
     ordered = sorted(managed.values(), key=lambda group: application_order(tracker, group))
     for index, group in zip(managed, ordered, strict=True):
         groups[index] = group
-        group.stop_all = lambda group=group: stop_in_order(group) or type(group).stop_all(group)
+        group.stop_all = functools.partial(stop_all, group)

@@ -24,7 +24,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import zip_longest
 from operator import attrgetter
-from typing import IO, Any, Final, NamedTuple
+from typing import IO, Final, NamedTuple
+
+from supervisor.loggers import FileHandler
 
 from supvisors.files.reading import UnreadableFileError
 from supvisors.plugin.logs.path_walk import open_walking
@@ -97,11 +99,11 @@ class ProgramLog:
         self._uid = uid
         self._files: deque[_LogFile] = deque(maxlen=BACKUPS_MAX + 1)
         # Supervisor never closes a handler: it relies on the reference count, which must reach 0.
-        self._handler: Callable[[], Any] = lambda: None
-        self._stream: Callable[[], Any] = lambda: None
+        self._handler: Callable[[], FileHandler | None] = lambda: None
+        self._stream: Callable[[], IO[bytes] | None] = lambda: None
 
-    def watch(self, handler: Any, guard: Callable[..., Callable[[], Any]]) -> None:
-        """Observe a `supervisor.loggers.FileHandler` that has just opened the log.
+    def watch(self, handler: FileHandler, guard: Callable[..., Callable[[], object]]) -> None:
+        """Observe a handler that has just opened the log.
 
         Args:
             guard: wraps a function so that it never raises, like `Guard.wrap`.
@@ -169,7 +171,7 @@ class ProgramLog:
 
     # --- observing supervisord ---------------------------------------------------------------
 
-    def _open_stream(self) -> Any:
+    def _open_stream(self) -> IO[bytes] | None:
         """Return the stream that supervisord has open for this log, or None."""
         stream = getattr(self._handler(), "stream", None)
         return None if stream is None or stream.closed else stream
@@ -197,7 +199,7 @@ class ProgramLog:
         # A truncation must be noticed now, because later output could hide it.
         file = self._observe()
         stream = self._open_stream()
-        if file is not None and not file.info.st_size:
+        if file is not None and stream is not None and not file.info.st_size:
             # After its own rollover Supervisor does not append, so a truncation leaves zeros.
             file.start = 0 if "a" in stream.mode else stream.tell()
 
@@ -212,7 +214,9 @@ class ProgramLog:
         return file
 
     def _descriptor_path(self) -> str:
-        return f"/proc/self/fd/{self._open_stream().fileno()}"
+        stream = self._open_stream()
+        assert stream is not None, "the caller has found the log open"
+        return f"/proc/self/fd/{stream.fileno()}"
 
     def _verify(self, file: _LogFile) -> None:
         """Mark the file as verified, unless a link has led supervisord to a private file.
@@ -310,7 +314,7 @@ def _rotated_names(path: str) -> dict[int, str]:
 
 
 def _hook(
-    handler: Any,
+    handler: FileHandler,
     name: str,
     before: Callable[[], object] = lambda: None,
     after: Callable[[], object] = lambda: None,

@@ -14,6 +14,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NoReturn
 
+from supervisor.options import ServerOptions
+
 from supvisors.supervision.process_tree import FILE_HELPER_NAME
 
 #: How long supervisord waits for a child while it starts or exits.
@@ -35,7 +37,7 @@ class ChildProcess:
         self._on_exit = on_exit
         self._pid_history: dict[int, Any] = {}
 
-    def attach(self, options: Any) -> None:
+    def attach(self, options: ServerOptions) -> None:
         """Use the `ServerOptions` of a supervisord that has started or reloaded."""
         self._pid_history = options.pidhistory
         if self.pid:

@@ -7,14 +7,17 @@ The plugin's own sockets make this more likely. Supervisor 4.3 unregisters such 
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from supervisor.options import VERSION
 
 from supvisors.plugin.guard import Guard
 
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
-def unregister_stale_descriptors(guard: Guard, supervisord: Any) -> None:
+
+def unregister_stale_descriptors(guard: Guard, supervisord: Supervisor) -> None:
     """On Supervisor 4.2, make each poll unregister the ready descriptors that have no handler."""
     if not VERSION.startswith("4.2."):
         return
@@ -34,8 +37,8 @@ def unregister_stale_descriptors(guard: Guard, supervisord: Any) -> None:
 
     guarded = guard.wrap(unregister, None)
 
-    def poll(timeout_s: float) -> Any:
-        ready = original(timeout_s)
+    def poll(timeout: float) -> tuple[list[int], list[int]]:
+        ready = original(timeout)
         guarded(*ready)
         return ready
 

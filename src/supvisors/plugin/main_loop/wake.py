@@ -15,10 +15,11 @@ import os
 import signal
 import time
 from collections.abc import Callable
-from typing import Any
+
+from supervisor.poller import BasePoller
 
 from supvisors.plugin.guard import Guard
-from supvisors.supervision.dispatcher import ReadDispatcher
+from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 
 #: Supervisor compares deadlines with `>`, so wake up slightly later.
 AFTER_DEADLINE_S = 0.001
@@ -39,12 +40,12 @@ class Wakeups:
         self._deadlines: list[float] = []
         self._pipe: SignalPipe | None = None
 
-    def open(self, poller: Any, socket_map: dict[int, Any]) -> None:
+    def open(self, poller: BasePoller, socket_map: SocketMap) -> None:
         """Wrap `poller.poll`, and install the signal wake-up pipe."""
         original = poller.poll
         shorten = self._guard.wrap(self.shorten, None)
 
-        def poll(timeout: float) -> Any:
+        def poll(timeout: float) -> tuple[list[int], list[int]]:
             shorter = shorten(timeout)
             return original(timeout if shorter is None else shorter)
 
@@ -85,11 +86,11 @@ class SignalPipe(ReadDispatcher):
 
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
-        self._socket_map: dict[int, Any] = {}
+        self._socket_map: SocketMap = {}
         self._read_fd = -1
         self._write_fd = -1
 
-    def open(self, socket_map: dict[int, Any]) -> None:
+    def open(self, socket_map: SocketMap) -> None:
         self._read_fd, self._write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         others_fd = signal.set_wakeup_fd(self._write_fd, warn_on_full_buffer=False)
         if others_fd != -1:  # another plugin has already set one, so restore it

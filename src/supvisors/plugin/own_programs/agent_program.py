@@ -11,19 +11,21 @@ import functools
 import os
 import signal
 import time
-from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING
 
 from supervisor import events
-from supervisor.process import ProcessStates
+from supervisor.process import Subprocess
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
-from supervisor.states import getProcessStateDescription
+from supervisor.states import ProcessStates, getProcessStateDescription
 
 from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.control.process_hooks import spawn_error_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_programs.http_program import is_http_server
 from supvisors.plugin.own_programs.own_program import STABLE_S, OwnProgram
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: The agent is killed after this many consecutive TICK_5 events without a heartbeat. Counting ticks
 #: instead of seconds tolerates a pause of supervisord itself: a pause produces only one tick, and
@@ -48,7 +50,7 @@ class AgentProgram(OwnProgram):
         super().__init__(guard, "the agent", is_agent)
         self._silent_ticks = 0
 
-    def subscribe(self, supervisord: Any) -> None:
+    def subscribe(self, supervisord: Supervisor) -> None:
         super().subscribe(supervisord)
         self._silent_ticks = 0
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
@@ -109,12 +111,12 @@ class AgentProgram(OwnProgram):
             return "dies", spawn_error_of(process)
         return "runs", ""
 
-    def _on_state(self, event: Any) -> None:
+    def _on_state(self, event: events.ProcessStateEvent) -> None:
         super()._on_state(event)
         if event.process.state == ProcessStates.STARTING and is_agent(event.process):
             self._silent_ticks = -STARTUP_TICKS
 
-    def _on_tick(self, _event: Any) -> None:
+    def _on_tick(self, _event: events.Tick5Event) -> None:
         process = self.process()
         # STARTING is monitored too, because the user may have set a long `startsecs`.
         if process is None or process.state not in (ProcessStates.STARTING, ProcessStates.RUNNING):
@@ -131,7 +133,7 @@ class AgentProgram(OwnProgram):
         os.kill(process.pid, signal.SIGKILL)
 
 
-def agent_of(supervisord: Any) -> Any:
+def agent_of(supervisord: Supervisor) -> Subprocess | None:
     """Return the agent's `Subprocess`, or None if the configuration has no agent."""
     for group in supervisord.process_groups.values():
         for process in group.processes.values():
@@ -140,19 +142,19 @@ def agent_of(supervisord: Any) -> Any:
     return None
 
 
-def user_of(process: Any) -> int:
+def user_of(process: Subprocess | None) -> int:
     """Return the user ID of a process, or that of supervisord if `process` is None."""
     uid = process.config.uid if process is not None else None
-    return os.getuid() if uid is None else int(uid)
+    return os.getuid() if uid is None else uid
 
 
-def is_agent(process: Any) -> bool:
+def is_agent(process: Subprocess) -> bool:
     """Return whether a process is the agent, recognised by our socket's path in its environment."""
     environment = process.config.environment
     return bool(environment) and environment.get(TAP_VARIABLE) == PATHS.tap
 
 
-def is_own_program(process: Any) -> bool:
+def is_own_program(process: Subprocess) -> bool:
     """Return whether a process is the agent or the HTTP server."""
     return is_agent(process) or is_http_server(process)
 
@@ -164,11 +166,11 @@ def leave_agent_out_of_stop_all(guard: Guard) -> None:
     events. `supervisorctl stop supvisors` still stops the agent.
     """
     interface = SupervisorNamespaceRPCInterface
-    original: Callable[..., Any] = interface.stopAllProcesses
+    original = interface.stopAllProcesses
     if hasattr(original, "supvisors"):
         return
 
-    def without_agent(rpc: Any) -> Any:
+    def without_agent(rpc: SupervisorNamespaceRPCInterface) -> SupervisorNamespaceRPCInterface:
         spared = copy.copy(rpc)
         spared._getAllProcesses = lambda lexical=False: [
             pair for pair in rpc._getAllProcesses(lexical) if not is_own_program(pair[1])
@@ -178,7 +180,7 @@ def leave_agent_out_of_stop_all(guard: Guard) -> None:
     spare = guard.wrap(without_agent, None)
 
     @functools.wraps(original)  # Supervisor shows the doc string to its users
-    def stopAllProcesses(self: Any, wait: bool = True) -> Any:  # noqa: N802
+    def stopAllProcesses(self: SupervisorNamespaceRPCInterface, wait: bool = True) -> object:  # noqa: N802
         return original(spare(self) or self, wait)
 
     stopAllProcesses.supvisors = True  # type: ignore[attr-defined]

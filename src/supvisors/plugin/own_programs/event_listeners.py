@@ -9,8 +9,6 @@ events, and `supervisorctl status` shows the real state.
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
-from typing import Any
 
 from supervisor import events
 from supervisor.process import EventListenerPool
@@ -26,13 +24,13 @@ def hide_own_programs(guard: Guard) -> None:
     Wrapping a method of the pools would miss those that have subscribed already, which is the case
     when `supervisorctl update` loads the plugin into a running supervisord.
     """
-    original: Callable[[Any], None] = events.notify
+    original = events.notify
     if hasattr(original, "supvisors"):
         return
     is_hidden = guard.wrap(_is_own_state_change, False)
 
     @functools.wraps(original)
-    def notify(event: Any) -> None:
+    def notify(event: object) -> None:
         if not is_hidden(event):
             original(event)
             return
@@ -45,7 +43,7 @@ def hide_own_programs(guard: Guard) -> None:
     events.notify = notify
 
 
-def _is_own_state_change(event: Any) -> bool:
+def _is_own_state_change(event: object) -> bool:
     if not isinstance(event, events.ProcessStateEvent):
         return False
     # A section that the user wrote lacks our variables after a typo such as `http_prot`.

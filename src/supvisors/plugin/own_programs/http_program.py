@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import contextlib
 import os
-from typing import Any
 
+from supervisor.process import Subprocess
 from supervisor.states import ProcessStates
 
 from supvisors.files.reading import read_whole
@@ -33,7 +33,7 @@ class HttpProgram(OwnProgram):
     def __init__(self, guard: Guard) -> None:
         super().__init__(guard, "the HTTP server", is_http_server)
 
-    def admit_spawn(self, process: Any) -> bool:
+    def admit_spawn(self, process: Subprocess) -> bool:
         """Return whether Supervisor may spawn the process now.
 
         The HTTP server is also rejected if `state_dir` belongs to another supervisord, whose tokens
@@ -47,17 +47,17 @@ class HttpProgram(OwnProgram):
 
     def _record_exit(self) -> None:
         super()._record_exit()
+        process = self.process()
+        assert process is not None, "it has just exited"
         with contextlib.suppress(FileNotFoundError):  # the server has not reported an error
-            path = locate(
-                os.path.join(PATHS.directory, CONFIG_ERROR_NAME), self.process().config.uid
-            )
+            path = locate(os.path.join(PATHS.directory, CONFIG_ERROR_NAME), process.config.uid)
             content = read_whole(path, CONFIG_ERROR_BYTES_MAX)
             pid, _, text = content.decode(errors="replace").partition(" ")
-            if pid == str(self.process().pid):
+            if pid == str(process.pid):
                 self.mark_refused(text)
 
 
-def is_http_server(process: Any) -> bool:
+def is_http_server(process: Subprocess) -> bool:
     """Return whether a process is this supervisord's HTTP server, based on its environment."""
     environment = process.config.environment or {}
     return (

@@ -9,15 +9,19 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING
 
 from supervisor import events
-from supervisor.process import ProcessStates
+from supervisor.process import Subprocess
+from supervisor.states import ProcessStates
 
 from supvisors.plugin.control.process_hooks import hooks_of
 from supvisors.plugin.guard import Guard
 from supvisors.text.expansion import without_environment
 from supvisors.text.plain_text import printable
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: The first restart is immediate. The second waits `BACKOFF_S`, and the delay then doubles up to
 #: `BACKOFF_MAX_S`.
@@ -40,7 +44,7 @@ class OwnProgram:
         exit_count: the number of consecutive exits without a stable run.
     """
 
-    def __init__(self, guard: Guard, title: str, matches: Callable[[Any], bool]) -> None:
+    def __init__(self, guard: Guard, title: str, matches: Callable[[Subprocess], bool]) -> None:
         self.config_error = ""
         self.wait_reason = ""
         self._has_reported_wait = False  # since its last start
@@ -51,9 +55,9 @@ class OwnProgram:
         self._guard = guard
         self._title = title
         self._matches = matches
-        self._supervisord: Any = None
+        self._supervisord: Supervisor  # set by `subscribe`
 
-    def subscribe(self, supervisord: Any) -> None:
+    def subscribe(self, supervisord: Supervisor) -> None:
         """Watch the program in a supervisord that starts or reloads."""
         self._supervisord = supervisord
         self.mark_serving()
@@ -61,7 +65,7 @@ class OwnProgram:
         events.subscribe(events.ProcessStateEvent, self._guard.wrap(self._on_state, None))
         events.subscribe(events.ProcessGroupRemovedEvent, self._guard.wrap(self._on_removed, None))
 
-    def process(self) -> Any:
+    def process(self) -> Subprocess | None:
         """Return the program's `Subprocess`, or None if it is not in the configuration."""
         groups = self._supervisord.process_groups.values()
         return next((p for g in groups for p in g.processes.values() if self._matches(p)), None)
@@ -85,7 +89,7 @@ class OwnProgram:
         self.config_error = printable(text)  # supervisorctl prints it without escaping
         self._guard.log("error", text)
 
-    def admit_spawn(self, process: Any) -> bool:
+    def admit_spawn(self, process: Subprocess) -> bool:
         """Return whether Supervisor may spawn the process now. Other programs always may.
 
         A program that rejected its configuration becomes FATAL, and `supervisorctl status` shows
@@ -101,7 +105,7 @@ class OwnProgram:
         process.change_state(ProcessStates.BACKOFF)  # no effect if it is already in BACKOFF
         return False
 
-    def _may_spawn_refused(self, process: Any) -> bool:
+    def _may_spawn_refused(self, process: Subprocess) -> bool:
         if process.state == ProcessStates.FATAL:  # an operator's start
             self.mark_serving()
             return True
@@ -115,7 +119,7 @@ class OwnProgram:
         process.change_state(ProcessStates.FATAL)
         return False
 
-    def _on_state(self, event: Any) -> None:
+    def _on_state(self, event: events.ProcessStateEvent) -> None:
         process = event.process
         if not self._matches(process):
             return
@@ -144,7 +148,7 @@ class OwnProgram:
             self.wait_reason = ""
         self._due_s = now + _backoff_s(self.exit_count)
 
-    def _wait_in_backoff(self, process: Any) -> None:
+    def _wait_in_backoff(self, process: Subprocess) -> None:
         """Reset Supervisor's retry counter, so that it never gives up.
 
         `process.delay` only wakes the loop. The delay itself is enforced by `admit_spawn`.
@@ -164,7 +168,7 @@ class OwnProgram:
             )
             self._guard.log("warn", f"{self._title}: {process.spawnerr}")
 
-    def _on_removed(self, _event: Any) -> None:
+    def _on_removed(self, _event: events.ProcessGroupRemovedEvent) -> None:
         """Reset the errors and the back-off when `update` removes the program."""
         if (self.config_error or self.exit_count) and self.process() is None:
             self.mark_serving()

@@ -13,11 +13,12 @@ import os
 import time
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING
 
 from supervisor import events
-from supervisor.options import EventListenerConfig, ProcessGroupConfig
-from supervisor.process import ProcessStates
+from supervisor.options import EventListenerConfig, ProcessConfig, ProcessGroupConfig
+from supervisor.process import Subprocess
+from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_NOTHING, CauseCode, Phase, ProcessCause, Run
 from supvisors.plugin.config.own_instance import own_instance
@@ -25,9 +26,12 @@ from supvisors.plugin.control.process_hooks import UNKNOWN_STATUS, ProcessHooks,
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_programs.agent_program import is_agent, is_own_program
 from supvisors.plugin.recovery.pid_table import PidTable
-from supvisors.supervision.dispatcher import ReadDispatcher
+from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
 from supvisors.supervision.runs.tracker import RunTracker
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: How long the previous agent, HTTP server or event listener has to exit before it is killed.
 TIED_TIMEOUT_S = 3.0
@@ -48,10 +52,10 @@ class Takeover:
     def __init__(self, guard: Guard, table: PidTable, tracker: RunTracker) -> None:
         self._tracker = tracker
         self._guard = guard
-        self._supervisord: Any = None
+        self._supervisord: Supervisor  # set by `adopt`
         self._table = table
-        self._socket_map: dict[int, Any] = {}
-        self._adopted: list[tuple[Any, PidEntry]] = []
+        self._socket_map: SocketMap = {}
+        self._adopted: list[tuple[Subprocess, PidEntry]] = []
         self._replacing: dict[str, tuple[PidEntry, float]] = {}
         self._strays: set[str] = set()
 
@@ -62,7 +66,7 @@ class Takeover:
 
     # --- startup and shutdown --------------------------------------------------------------
 
-    def adopt(self, supervisord: Any) -> None:
+    def adopt(self, supervisord: Supervisor) -> None:
         """Adopt the processes that a killed supervisord left, or stop those that cannot be kept.
 
         Call this before any process state is read for the agent.
@@ -75,7 +79,7 @@ class Takeover:
             must_exit = entry.is_tied or is_replaced or bool(entry.descendants)
             self._guard.wrap(self._replace if must_exit else self._take_over, None)(entry)
 
-    def watch(self, socket_map: dict[int, Any], on_replaced: Callable[[], None]) -> None:
+    def watch(self, socket_map: SocketMap, on_replaced: Callable[[], None]) -> None:
         """Start watching the surviving processes for their exits. Call this after `Tap.begin`.
 
         Args:
@@ -111,7 +115,7 @@ class Takeover:
 
     # --- while supervisord runs ------------------------------------------------------------
 
-    def admit_spawn(self, process: Any) -> bool:
+    def admit_spawn(self, process: Subprocess) -> bool:
         """Return False while a copy of the process from the killed supervisord is still exiting."""
         name = f"{process.group.config.name}:{process.config.name}" if process.group else ""
         if name in self._replacing:
@@ -192,11 +196,11 @@ class Takeover:
             self._tracker.adopt(entry.namespec, replace(run, phase=phase))
         self._guard.wrap(entry.stop, None)()
 
-    def _find(self, entry: PidEntry) -> Any:
+    def _find(self, entry: PidEntry) -> Subprocess | None:
         group = self._supervisord.process_groups.get(entry.group)
         return group.processes.get(entry.name) if group is not None else None
 
-    def _add_stray(self, entry: PidEntry) -> Any:
+    def _add_stray(self, entry: PidEntry) -> Subprocess:
         """Add a surviving process that is no longer configured, so that the cluster can see it.
 
         This keeps other hosts from starting a second copy. The process can be stopped but not
@@ -222,13 +226,13 @@ class Takeover:
             return  # the next tick polls the process
         self._socket_map[watcher.fd] = watcher
 
-    def _on_tick(self, _event: Any) -> None:
+    def _on_tick(self, _event: events.Tick5Event) -> None:
         self._check_replaced()
         for process, entry in list(self._adopted):
             if not entry.is_running():
                 self._on_exit(process, entry)
 
-    def _on_exit(self, process: Any, entry: PidEntry) -> None:
+    def _on_exit(self, process: Subprocess, entry: PidEntry) -> None:
         if (process, entry) not in self._adopted:
             return
         hooks = hooks_of(process)
@@ -245,16 +249,15 @@ class Takeover:
             self._end_reported_runs()
         self._adopted.remove((process, entry))
         process.finish(entry.pid, UNKNOWN_STATUS)
-        group = process.group.config.name
-        if group in self._strays and self._supervisord.remove_process_group(group):
-            self._strays.discard(group)
+        if hooks.group in self._strays and self._supervisord.remove_process_group(hooks.group):
+            self._strays.discard(hooks.group)
 
 
 class _ExitWatcher(ReadDispatcher):
     """A pidfd in supervisord's socket map, which reports the exit of a non-child process."""
 
     def __init__(
-        self, guard: Guard, socket_map: dict[int, Any], pid: int, on_exit: Callable[[], None]
+        self, guard: Guard, socket_map: SocketMap, pid: int, on_exit: Callable[[], None]
     ) -> None:
         self._guard = guard
         self._socket_map = socket_map
@@ -299,7 +302,7 @@ def _entry(hooks: ProcessHooks, started: int, stopping: bool, run: Run | None) -
     )
 
 
-def _stray_config(supervisord: Any, entry: PidEntry) -> Any:
+def _stray_config(supervisord: Supervisor, entry: PidEntry) -> ProcessConfig:
     """Return a configuration for an adopted process whose program is no longer configured.
 
     It is a copy of the agent's configuration, without a command.

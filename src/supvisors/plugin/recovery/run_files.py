@@ -24,6 +24,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
 
+from supervisor.options import ServerOptions
+
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.files.reading import read_whole
@@ -61,7 +63,7 @@ class RunFiles:
         self.unfinished_groups: frozenset[str] = frozenset()
         self._saved_groups: frozenset[str] | None = frozenset()
         self._guard = guard
-        self._options: Any = None
+        self._options: ServerOptions  # set by `open`
         self._directory = ""
         self._uid = 0
         self._saved_stops: frozenset[str] | None = frozenset()
@@ -70,11 +72,10 @@ class RunFiles:
         self._writer = ChildProcess(guard.wrap(self._note_result, None))
         self._writer_path = ""
 
-    def open(self, options: Any, directory: str, uid: int) -> None:
+    def open(self, options: ServerOptions, directory: str, uid: int) -> None:
         """Set the directory for the plugin's state files, after a start or reload of supervisord.
 
         Args:
-            options: Supervisor's `ServerOptions`.
             directory: `state_dir`. Unless it is an absolute path, nothing is read or written.
             uid: the agent's user.
         """
@@ -193,7 +194,7 @@ class RunFiles:
         self._saved_groups = None
         self._next_write_s = time.monotonic() + RETRY_S
 
-    def _start_writer(self, name: str, entries: list[Any] | None) -> None:
+    def _start_writer(self, name: str, entries: Sequence[object] | None) -> None:
         """Fork a child that replaces a file, or removes it if `entries` is None."""
         if not self._directory:
             return
@@ -222,12 +223,12 @@ def _replace_file(path: str, data: bytes | None) -> None:
     os.fsync(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
 
 
-def _parse_instructions(entries: list[Any]) -> Instructions:
+def _parse_instructions(entries: list[object]) -> Instructions:
     # Rules that were changed while supervisord was down have not been reloaded under any process.
     return replace(instructions_from_json(entries[0]), rules_digest="")
 
 
-def _parse_names(entries: list[Any]) -> frozenset[str]:
+def _parse_names(entries: list[object]) -> frozenset[str]:
     return frozenset(map(str, entries))
 
 

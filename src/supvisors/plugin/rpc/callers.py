@@ -14,9 +14,9 @@ import functools
 import platform
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 
 from supervisor.http import supervisor_af_unix_http_server
+from supervisor.medusa.http_server import http_request, http_server
 from supervisor.web import DeferredWebProducer
 from supervisor.xmlrpc import DeferredXMLRPCResponse, supervisor_xmlrpc_handler
 
@@ -42,7 +42,7 @@ class ServerInfo:
 #: The fallback for a server that was not registered.
 UNKNOWN = ServerInfo(DENY_ALL, frozenset())
 
-_requests: list[Any] = []
+_requests: list[http_request] = []
 
 
 def caller() -> int | None:
@@ -80,7 +80,7 @@ def _server_info() -> ServerInfo:
     return entry
 
 
-def register_server(server: Any, access: RpcAccess, identifier: str) -> None:
+def register_server(server: http_server, access: RpcAccess, identifier: str) -> None:
     """Attach the access policy and this host's names to one of supervisord's HTTP servers.
 
     Args:
@@ -99,29 +99,29 @@ def track_callers() -> None:
     This includes deferred requests, which continue in later loop iterations, such as those of
     Supervisor's web page.
     """
-    original: Callable[..., Any] = supervisor_xmlrpc_handler.continue_request
+    original = supervisor_xmlrpc_handler.continue_request
     if hasattr(original, ATTRIBUTE):
         return
 
     @functools.wraps(original)
-    def continue_request(self: Any, data: Any, request: Any) -> Any:
-        return _serve(request, lambda: original(self, data, request))
+    def continue_request(self: supervisor_xmlrpc_handler, data: str, request: http_request) -> None:
+        _serve(request, lambda: original(self, data, request))
 
     continue_request.supvisors = True  # type: ignore[attr-defined]
     supervisor_xmlrpc_handler.continue_request = continue_request
-    for producer in (DeferredXMLRPCResponse, DeferredWebProducer):
-        producer.more = _with_tracking(producer.more)
+    DeferredXMLRPCResponse.more = _with_tracking(DeferredXMLRPCResponse.more)
+    DeferredWebProducer.more = _with_tracking(DeferredWebProducer.more)
 
 
-def _with_tracking(more: Callable[..., Any]) -> Callable[..., Any]:
+def _with_tracking(more: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(more)
-    def tracked(self: Any) -> Any:
+    def tracked(self: DeferredXMLRPCResponse | DeferredWebProducer) -> object:
         return _serve(self.request, lambda: more(self))
 
     return tracked
 
 
-def _serve(request: Any, handler: Callable[[], Any]) -> Any:
+def _serve(request: http_request, handler: Callable[[], object]) -> object:
     _requests.append(request)
     try:
         return handler()

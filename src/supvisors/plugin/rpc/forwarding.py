@@ -16,6 +16,7 @@ from supervisor.xmlrpc import Faults
 
 from supvisors.plugin.rpc.callers import caller_name
 from supvisors.plugin.rpc.responses import fault
+from supvisors.supervision.dispatcher import SocketMap
 from supvisors.text.plain_text import in_xml
 
 #: The timeout for an ordinary call.
@@ -60,7 +61,7 @@ class PendingCalls:
         self,
         why_absent: Callable[[], str],
         connection: Callable[[], AgentConnection | None],
-        socket_map: Callable[[], dict[int, Any]] = dict,
+        socket_map: Callable[[], SocketMap] = dict,
         timeout_s: float = CALL_TIMEOUT_S,
     ) -> None:
         self._connection = connection
@@ -71,8 +72,8 @@ class PendingCalls:
         self._calls: dict[int, PendingCall] = {}
 
     def forward(
-        self, method: str, params: tuple[Any, ...], wait: bool = False, role: str = "watch"
-    ) -> Callable[[], Any]:
+        self, method: str, params: tuple[object, ...], wait: bool = False, role: str = "watch"
+    ) -> Callable[[], object]:
         """Send a call to the agent; return a callback that Supervisor polls for the response.
 
         Args:
@@ -104,7 +105,7 @@ class PendingCalls:
         call = PendingCall(time.monotonic() + (WAIT_TIMEOUT_S if wait else self._timeout_s))
         self._calls[number] = call
 
-        def response() -> Any:
+        def response() -> object:
             line = call.response
             if line is None:
                 if not connection.closed and time.monotonic() < call.deadline_s:
@@ -150,7 +151,7 @@ class PendingCalls:
                 channel.last_writable_check = 0
 
 
-def marshallable(value: Any) -> Any:
+def marshallable(value: object) -> object:
     """Convert `value` to the types of XML-RPC, which has 32-bit integers and no null.
 
     Larger integers, such as timestamps in ms, become doubles, and None becomes ''.

@@ -8,8 +8,6 @@ are deferred. The fix also applies to Supervisor's own, such as that of `supervi
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
-from typing import Any
 
 from supervisor.xmlrpc import DeferredXMLRPCResponse, RPCError, getFaultDescription
 
@@ -28,14 +26,14 @@ def fault_text(error: RPCError) -> str:
 
 def fix_content_length() -> None:
     """Patch Supervisor to compute the length of a deferred response in bytes."""
-    original: Callable[..., Any] = DeferredXMLRPCResponse.getresponse
+    original = DeferredXMLRPCResponse.getresponse
     if hasattr(original, "supvisors"):
         return
 
     @functools.wraps(original)
-    def getresponse(self: Any, body: str | bytes) -> Any:
+    def getresponse(self: DeferredXMLRPCResponse, body: str | bytes) -> None:
         # "replace" is needed because a process name may contain a lone surrogate.
-        return original(self, body.encode("utf-8", "replace") if isinstance(body, str) else body)
+        original(self, body.encode("utf-8", "replace") if isinstance(body, str) else body)
 
     getresponse.supvisors = True  # type: ignore[attr-defined]
     DeferredXMLRPCResponse.getresponse = getresponse

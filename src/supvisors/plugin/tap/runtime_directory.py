@@ -10,12 +10,12 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable
-from typing import Any
 
 from supvisors.domain.notice import Notice
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.server import TapListener
 from supvisors.supervision import run_directory
+from supvisors.supervision.dispatcher import SocketMap
 
 
 class RuntimeDirectory:
@@ -33,11 +33,11 @@ class RuntimeDirectory:
         self._guard = guard
         self._agent_uid = agent_uid
         self._listener: TapListener | None = None
-        self._socket_map: dict[int, Any] = {}
+        self._socket_map: SocketMap = {}
         self._cursor_fd: int | None = None
         self._cursor: tuple[str, int] | None = None
 
-    def open(self, listener: TapListener, socket_map: dict[int, Any]) -> None:
+    def open(self, listener: TapListener, socket_map: SocketMap) -> None:
         """Create the directory and the socket after a start or a reload."""
         self._listener = listener
         self._socket_map = socket_map

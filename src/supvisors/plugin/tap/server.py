@@ -18,12 +18,12 @@ import socket
 import struct
 import time
 from collections.abc import Callable
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol, cast
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing, frame
 from supvisors.supervision import run_directory
-from supvisors.supervision.dispatcher import ReadDispatcher
+from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 
 #: The number of bytes that are read, written or taken from the ring at a time.
 CHUNK_BYTES = 256 * 1024
@@ -326,12 +326,12 @@ class TapListener(ReadDispatcher):
         self._origin = origin
         self._received = received
         self._on_close = on_close
-        self._socket_map: dict[int, Any] = {}
+        self._socket_map: SocketMap = {}
         self._sock: socket.socket | None = None
         self._connections: list[TapConnection] = []
         self._closed = False
 
-    def open(self, socket_map: dict[int, Any], uid: int) -> None:
+    def open(self, socket_map: SocketMap, uid: int) -> None:
         """Create the listening socket, accessible only to the user `uid`.
 
         A later call replaces the listening socket and leaves the connections open.
@@ -426,8 +426,7 @@ class TapListener(ReadDispatcher):
 
     def current(self, connection: TapConnection) -> TapConnection:
         """Return the current handler of a connection, which changes once its purpose is known."""
-        current: TapConnection = self._socket_map.get(connection._fd, connection)
-        return current
+        return cast(TapConnection, self._socket_map.get(connection._fd, connection))
 
     def opened(self, opening: TapConnection, sock: socket.socket, line: dict[str, Any]) -> None:
         """Turn a new connection into a stream or a command connection, given its first line."""
@@ -454,7 +453,7 @@ class TapListener(ReadDispatcher):
         if self.commands is connection:
             self.commands = None
 
-    def _resume_after(self, cursor: Any) -> int:
+    def _resume_after(self, cursor: tuple[str, int] | None) -> int:
         """Return the sequence number after which a stream resumes.
 
         Without a valid cursor for this incarnation, the result is 0 and the reader gets all

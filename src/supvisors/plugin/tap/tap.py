@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from supervisor import events
+from supervisor.process import ProcessGroupBase, Subprocess
 from supervisor.states import ProcessStates
 
 from supvisors.files.reading import can_be_read_back
@@ -33,7 +34,8 @@ from supvisors.plugin.tap.ring import RecordRing
 from supvisors.plugin.update.group_change import GroupChangedEvent
 from supvisors.supervision.run_json import report_to_json
 
-Listener = Callable[[Any], None]
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: Supervisor accepts any integer, but the messages between agents do not.
 _PRIORITY_MAX = 2**31
@@ -54,7 +56,7 @@ class Tap:
         self,
         guard: Guard,
         runs: RunControl,
-        admit_spawn: Callable[[Any], bool],
+        admit_spawn: Callable[[Subprocess], bool],
         changed: Callable[[ProcessHooks, int], None],
         recorded: Callable[[], None],
     ) -> None:
@@ -66,23 +68,20 @@ class Tap:
         self._runs = runs
         self._tracker = runs.tracker
         self._observe = guard.wrap(runs.observe, False)
-        self._supervisord: Any = None
+        self._supervisord: Supervisor  # set by `subscribe`
         self._wakeups: Wakeups | None = None
         self._groups: dict[str, dict[str, ProcessHooks]] = {}
         self._recorded_leaving: str | None = None
 
-    def subscribe(self, supervisord: Any) -> None:
+    def subscribe(self, supervisord: Supervisor) -> None:
         """Subscribe to the events of a supervisord that is starting or reloading."""
         self._supervisord = supervisord
-        handlers: list[tuple[type, Listener]] = [
-            (events.ProcessStateEvent, self._on_state),
-            (events.ProcessGroupAddedEvent, self._on_group_added),
-            (events.ProcessGroupRemovedEvent, self._on_group_removed),
-            (GroupChangedEvent, self._on_group_changed),
-            (events.SupervisorStoppingEvent, self._on_stopping),
-        ]
-        for event_type, handler in handlers:
-            events.subscribe(event_type, self._guard.wrap(handler, None))
+        wrap = self._guard.wrap
+        events.subscribe(events.ProcessStateEvent, wrap(self._on_state, None))
+        events.subscribe(events.ProcessGroupAddedEvent, wrap(self._on_group_added, None))
+        events.subscribe(events.ProcessGroupRemovedEvent, wrap(self._on_group_removed, None))
+        events.subscribe(GroupChangedEvent, wrap(self._on_group_changed, None))
+        events.subscribe(events.SupervisorStoppingEvent, wrap(self._on_stopping, None))
 
     def begin(self, wakeups: Wakeups) -> None:
         """Install the hooks on all processes, after supervisord has started or reloaded."""
@@ -106,10 +105,10 @@ class Tap:
         poll = self._guard.wrap(self._runs.poll, None)
         record_reports = self._guard.wrap(self._record_reports, None)
 
-        def tick_and_record(*arguments: Any, **options: Any) -> Any:
+        def tick_and_record(*arguments: Any, **options: Any) -> None:
             poll()
             record_reports()
-            return tick(*arguments, **options)
+            tick(*arguments, **options)
 
         self._supervisord.tick = tick_and_record
 
@@ -156,7 +155,7 @@ class Tap:
 
     # --- Supervisor's events ---------------------------------------------------------------
 
-    def _on_state(self, event: Any) -> None:
+    def _on_state(self, event: events.ProcessStateEvent) -> None:
         process = event.process
         wall_ns = time.time_ns()
         mono_ns = monotonic_ns()
@@ -205,13 +204,13 @@ class Tap:
         )
         self._recorded()
 
-    def _on_group_added(self, event: Any) -> None:
+    def _on_group_added(self, event: events.ProcessGroupAddedEvent) -> None:
         if self._wakeups is None:  # during startup or a reload, `begin` handles all groups
             return
         self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {"group": event.group, "processes": self.group(event.group)})
 
-    def _on_group_removed(self, event: Any) -> None:
+    def _on_group_removed(self, event: events.ProcessGroupRemovedEvent) -> None:
         was = self.group(event.group)
         self._runs.remove(self._groups.pop(event.group).values())
         content = {"group": event.group, "was": was}
@@ -224,14 +223,16 @@ class Tap:
         self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {**content, "processes": self.group(event.group)})
 
-    def _on_stopping(self, event: Any) -> None:
+    def _on_stopping(self, _event: events.SupervisorStoppingEvent) -> None:
         self._runs.detect_shutdown()
         self._record_leaving()
-        order_shutdown(self._guard, self._tracker, self._supervisord.stop_groups)
+        groups = self._supervisord.stop_groups
+        assert groups is not None, "Supervisor sets them before it sends this event"
+        order_shutdown(self._guard, self._tracker, groups)
 
     # --- processes -------------------------------------------------------------------------
 
-    def _wake_for(self, process: Any) -> None:
+    def _wake_for(self, process: Subprocess) -> None:
         """Wake supervisord's loop when the next step for this process is due."""
         if self._wakeups is None:
             return
@@ -242,7 +243,7 @@ class Tap:
         else:  # an automatic restart, or a call that waits for this state
             self._wakeups.soon()
 
-    def _hook_group(self, name: str, group: Any) -> None:
+    def _hook_group(self, name: str, group: ProcessGroupBase) -> None:
         self._groups[name] = {
             process_name: self._hook(process) for process_name, process in group.processes.items()
         }
@@ -250,14 +251,14 @@ class Tap:
             if not is_agent(hooks.process) and not hooks.spawns:
                 hooks.restore_args(self._tracker.instruction(hooks.namespec).arguments)
 
-    def _may_spawn(self, process: Any) -> bool:
+    def _may_spawn(self, process: Subprocess) -> bool:
         hooks = self._hook(process)
         if not (self._admit_spawn(process) and self._runs.admit_spawn(hooks)):
             return False
         self._runs.open_notify_socket(hooks)
         return True
 
-    def _hook(self, process: Any) -> ProcessHooks:
+    def _hook(self, process: Subprocess) -> ProcessHooks:
         hooks = hooks_of(process)
         if hooks is None:
             hooks = ProcessHooks(
@@ -296,7 +297,7 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
     }
 
 
-def _was(reported: ReportedState) -> list[Any]:
+def _was(reported: ReportedState) -> list[object]:
     """Convert a process's previous state to the list that is sent to the agent with an event."""
     before = [reported.state, reported.expected, reported.pid, reported.event_ns, reported.exit]
     return [*before, reported.cause, reported.restarts, reported.again]

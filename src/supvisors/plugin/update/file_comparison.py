@@ -11,10 +11,13 @@ import json
 import mmap
 import signal
 import time
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: The files are parsed at most this often, and with at most this share of a processor.
 PERIOD_S: Final = 2
@@ -28,13 +31,13 @@ RESULT_BYTES_MAX: Final = 16 * 1024 * 1024
 class FileComparison:
     """Finds the groups that differ from the files, for one supervisord until it reloads."""
 
-    def __init__(self, guard: Guard, supervisord: Any) -> None:
+    def __init__(self, guard: Guard, supervisord: Supervisor) -> None:
         self._guard = guard
         self._supervisord = supervisord
         self._child = ChildProcess(guard.wrap(self._take_result, None))
         self._child.attach(supervisord.options)
         self._next_s = 0.0
-        self._compared: list[Any] = []
+        self._compared: list[object] = []
         self._differing: list[str] | None = None  # None if unknown, or if the files are invalid
 
     def agrees(self, names: list[str]) -> bool:
@@ -63,7 +66,7 @@ class FileComparison:
         """Memory that is shared with the child, once supervisord has accessed it."""
         return mmap.mmap(-1, RESULT_BYTES_MAX)
 
-    def _configs(self) -> list[Any]:
+    def _configs(self) -> list[object]:
         """Return the objects that a reread or an update replaces."""
         groups = self._supervisord.process_groups.values()
         return [self._supervisord.options.process_group_configs, *(each.config for each in groups)]

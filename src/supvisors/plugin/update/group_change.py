@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from supervisor import events
 from supervisor.options import ProcessGroupConfig
@@ -18,6 +18,9 @@ from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.control.stop_order import application_order, next_to_stop
 from supvisors.plugin.own_programs.agent_program import is_own_program
 from supvisors.supervision.runs.tracker import REPLACED_BY_UPDATE
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 _STOPPED: Final = (Phase.STOPPED_LOCALLY, Phase.STOPPED_UNTRUSTED, Phase.STOPPED_BY_COMMAND)
 
@@ -46,10 +49,10 @@ class GroupChange:
 
     def __init__(
         self,
-        supervisord: Any,
+        supervisord: Supervisor,
         runs: RunControl,
         name: str,
-        new: Any,
+        new: ProcessGroupConfig | None,
         interrupted: Collection[ProcessHooks] = (),
     ) -> None:
         self._supervisord = supervisord
@@ -58,7 +61,7 @@ class GroupChange:
         self.name = name
         self.new = new
         self.group = supervisord.process_groups.get(name)
-        self.old = self.group and self.group.config
+        self.old = self.group.config if self.group else None
         self.kind = "added" if self.old is None else "removed" if new is None else "changed"
         self.configs = {each.name: each for each in new.process_configs} if new else {}
         self.order = application_order(runs.tracker, self.group)
@@ -111,7 +114,7 @@ class GroupChange:
     def with_other_checks(self) -> list[ProcessHooks]:
         """The outdated processes whose section has other health checks in the new definition."""
 
-        def checks(group: Any, hooks: ProcessHooks) -> dict[str, str]:
+        def checks(group: ProcessGroupConfig | None, hooks: ProcessHooks) -> dict[str, str]:
             header = section_of(hooks.process.config)
             options = next((s.options for s in sections_of(group) if s.header == header), {})
             return {name: options[name][0] for name in ("readiness", "liveness") if name in options}
@@ -144,6 +147,7 @@ class GroupChange:
         names = {hooks.name for hooks in urgent}
         if not names or not self._is_in_place or self.added or self.removed:
             return None
+        assert self.old is not None
         mixed = copy.copy(self.old)
         mixed.process_configs = [
             self.configs[each.name] if each.name in names else each
@@ -170,7 +174,7 @@ class GroupChange:
         restarted = {hooks.namespec for hooks in self.restarted}
         has_jobs = bool(self.jobs)
         if self.new is not None:
-            self._create_logs()
+            self._create_logs(self.new)
         returning = self.added if is_reversal else []
         # An old migration typically fails on a newer schema, and would block the old release.
         for namespec in () if is_reversal else restarted:
@@ -193,15 +197,17 @@ class GroupChange:
             self._start_unmanaged(hooks)
         return loaded
 
-    def _create_logs(self) -> None:
+    def _create_logs(self, new: ProcessGroupConfig) -> None:
         """Create the AUTO log files. Unchanged processes keep theirs."""
         for hooks in set(hooks_in(self.group)).difference(self.outdated):
             config = self.configs[hooks.name]
             config.stdout_logfile = hooks.process.config.stdout_logfile
             config.stderr_logfile = hooks.process.config.stderr_logfile
-        self.new.after_setuid()
+        new.after_setuid()
 
     def _replace_processes(self) -> None:
+        assert self.group is not None
+        assert self.new is not None
         outdated = {hooks.name for hooks in self.outdated}
         kept = {name: each for name, each in self.group.processes.items() if name not in outdated}
         for name, process in kept.items():

@@ -13,9 +13,10 @@ import secrets
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import supervisor.options
+from supervisor.options import ProcessGroupConfig
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
@@ -29,6 +30,9 @@ from supvisors.plugin.update.file_comparison import FileComparison
 from supvisors.plugin.update.group_change import GroupChange
 from supvisors.plugin.update.trial import Trial, condition
 from supvisors.text.expansion import strict_expansion, without_environment
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: How long to wait for a process to exit after its SIGKILL was due.
 KILL_TIMEOUT_S: Final = 30
@@ -58,7 +62,7 @@ class _Update:
     trial: Trial
     changes: list[GroupChange] = field(default_factory=list)
     batches: list[list[GroupChange]] = field(default_factory=list)
-    previous: dict[str, Any] = field(default_factory=dict)
+    previous: dict[str, ProcessGroupConfig | None] = field(default_factory=dict)
     interrupted: set[ProcessHooks] = field(default_factory=set)
     deadline_s: float = 0.0
     is_on_trial: bool = False
@@ -79,7 +83,7 @@ class GroupUpdate:
     """
 
     def __init__(
-        self, guard: Guard, supervisord: Any, soon: Callable[[], None], runs: RunControl
+        self, guard: Guard, supervisord: Supervisor, soon: Callable[[], None], runs: RunControl
     ) -> None:
         self.comparison = FileComparison(guard, supervisord)
         self._runs = runs
@@ -250,9 +254,9 @@ class GroupUpdate:
         text = ascii([self._applied_digest, facts]).encode()
         return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
 
-    def _loaded_config(self, name: str) -> Any:
+    def _loaded_config(self, name: str) -> ProcessGroupConfig | None:
         group = self._supervisord.process_groups.get(name)
-        return group and group.config
+        return group.config if group else None
 
     # --- the steps -------------------------------------------------------------------------
 
@@ -353,7 +357,9 @@ class GroupUpdate:
         found = [(each, hooks) for each in changes for hooks in each.with_other_checks]
         if self._state == "reverted":
             return [hooks for _, hooks in found]
-        return [h for each, h in found if each.group.processes.get(h.name) is h.process]
+        return [
+            h for each, h in found if each.group and each.group.processes.get(h.name) is h.process
+        ]
 
     # --- supervisord's loop ----------------------------------------------------------------
 
@@ -368,10 +374,10 @@ class GroupUpdate:
         advance = self._guard.wrap(self._advance, False)
         abort = self._guard.wrap(self._abort, None)
 
-        def tick_and_advance(*arguments: Any, **options: Any) -> Any:
+        def tick_and_advance(*arguments: Any, **options: Any) -> None:
             if self._update.is_on_trial and not advance():
                 abort("internal error in supervisord. Hint: see supervisord's log")
-            return tick(*arguments, **options)
+            tick(*arguments, **options)
 
         self._supervisord.tick = tick_and_advance
         self._is_hooked = True
@@ -451,7 +457,7 @@ def _names(lists: Iterable[Iterable[ProcessHooks]]) -> list[str]:
     return sorted(hooks.namespec for each in lists for hooks in each)
 
 
-def _canonical(value: Any) -> Any:
+def _canonical(value: object) -> object:
     """Return the content of a configuration object in a form that is equal on every reread."""
     if isinstance(value, list):
         return sorted(map(ascii, map(_canonical, value)))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from supervisor.states import ProcessStates
 
@@ -13,6 +13,9 @@ from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks, monotonic_ns
 from supvisors.plugin.logs.log_reading import ProgramLog
 from supvisors.supervision.runs.tracker import RunTracker
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: How much of each log of a failed process is reported.
 OUTPUT_BYTES_MAX: Final = 4000
@@ -98,7 +101,7 @@ class Trial:
             self._crashes[hooks] = 0
             self._log_starts |= {log: log.end() for log in hooks.logs.values()}
 
-    def drop_replaced(self, supervisord: Any) -> set[str]:
+    def drop_replaced(self, supervisord: Supervisor) -> set[str]:
         """Forget the processes that `supervisorctl update` has replaced; return their groups."""
         known = (*self._crashes, *self._unchanged)
         gone = {each for each in known if find_hooks(supervisord, each.namespec) is not each}

@@ -1,0 +1,9 @@
+from typing import IO
+
+def get_headers(line: str) -> dict[str, str]: ...
+
+class EventListenerProtocol:
+    def wait(self, stdin: IO[str] = ..., stdout: IO[str] = ...) -> tuple[dict[str, str], str]: ...
+    def ok(self, stdout: IO[str] = ...) -> None: ...
+
+listener: EventListenerProtocol

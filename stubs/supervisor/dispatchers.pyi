@@ -1,0 +1,2 @@
+class PDispatcher:
+    channel: str
