@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sysconfig
@@ -22,6 +23,7 @@ from tests.support.cli.processes import NOBODY_ID, running
 from tests.support.intruder import common_directory
 from tests.support.live import harness
 from tests.support.live.harness import LiveHost, wait_for
+from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -173,6 +175,32 @@ def test_rejects_other_versions(
     result = checked(write(tmp_path, BASE))
     assert result.outcome is Outcome.UNSUITABLE
     assert fact in str(result.problem)
+
+
+@pytest.mark.parametrize(("release", "is_tested"), [("4.2.5", True), ("4.9.1", False)])
+def test_check_passes_with_a_warning_if_supervisords_release_is_not_tested(
+    tmp_path: Path, other: Environment, release: str, is_tested: bool
+) -> None:
+    """The command itself runs with another copy of Supervisor than supervisord."""
+    copy = other.packages / "supervisor"
+    copy.unlink()
+    shutil.copytree(Path(supervisor.__file__).parent, copy, ignore=shutil.ignore_patterns("tests"))
+    (copy / "version.txt").write_text(release)
+    other.add_to_path(OUR_PACKAGE.parent, OUR_LIBRARIES)
+
+    done = run("check", write(tmp_path, BASE))
+
+    assert done.returncode == 0
+    assert done.stdout.splitlines()[-1].startswith("OK")
+    warnings = [line for line in done.stdout.splitlines() if f"Supervisor {release}" in line]
+    assert len(warnings) == (0 if is_tested else 1)
+    assert all(line.startswith("warning") and "Install Supervisor" in line for line in warnings)
+
+
+def test_the_tested_releases_are_those_on_which_the_tests_run() -> None:
+    oldest = re.findall(r"SUPVISORS_EXPECTED_SUPERVISOR=(\S+)", (ROOT / "Makefile").read_text())
+    locked = re.findall(r"^supervisor==(\S+)", (ROOT / "requirements.lock").read_text(), re.M)
+    assert (*oldest, *locked) == interpreter.TESTED_SUPERVISORS
 
 
 def test_rejects_an_interpreter_without_the_agents_dependencies(

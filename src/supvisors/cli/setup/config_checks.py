@@ -131,8 +131,8 @@ def examine(reading: ParsedConf) -> ConfFindings:
             *_heartbeat_rate_warning(reading, settings),
         ]
     interpreter = check_interpreter(reading)
-    if interpreter.problem is not None:
-        (warnings if interpreter.outcome is Outcome.UNKNOWN else faults).append(interpreter.problem)
+    faults += interpreter.faults
+    warnings += interpreter.warnings
     if reading.parser is not None:
         faults += start_faults(reading, interpreter.interpreter)
     return ConfFindings(

@@ -33,6 +33,8 @@ from supvisors.supervision import pid_table_files
 
 TIMEOUT_S = 30
 SUPERVISOR_MIN: Final = (4, 2, 5)
+#: The releases on which our tests run: that of `make test-supervisor-4.2`, and the locked one.
+TESTED_SUPERVISORS: Final = ("4.2.5", "4.3.0")
 _AGENT_LIBRARIES: Final = ("lxml", "msgspec", "psutil", "zmq")
 _EXIT_WARNING: Final = (
     "With Supvisors in its configuration, supervisord would exit on a start or reload"
@@ -100,11 +102,26 @@ class InterpreterCheck:
     Attributes:
         interpreter: None if it was not found. Its `pid` shows whether supervisord is running.
         problem: the problem and its fix; None exactly if the outcome is `SUITABLE`.
+        warning: set if it can run Supvisors, but with a release of Supervisor that is not tested.
     """
 
     outcome: Outcome
     interpreter: Interpreter | None
     problem: ConfigProblem | None = None
+    warning: ConfigProblem | None = None
+
+    @property
+    def faults(self) -> list[ConfigProblem]:
+        """The problems that make `supvisors check` fail."""
+        if self.problem is None or self.outcome is Outcome.UNKNOWN:
+            return []
+        return [self.problem]
+
+    @property
+    def warnings(self) -> list[ConfigProblem]:
+        """The problems with which `supvisors check` still passes."""
+        warning = self.problem if self.outcome is Outcome.UNKNOWN else self.warning
+        return [] if warning is None else [warning]
 
 
 @dataclass(frozen=True)
@@ -140,16 +157,17 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
     subprocesses, each with a timeout of `TIMEOUT_S`.
     """
     interpreter = None
+    warning = None
 
     def result(outcome: Outcome, problem: str, hint: str) -> InterpreterCheck:
         config_problem = ConfigProblem(reading.file, None, "", "", problem, hint, "")
-        return InterpreterCheck(outcome, interpreter, config_problem)
+        return InterpreterCheck(outcome, interpreter, config_problem, warning)
 
     if conflict := classic_conflict():
         return result(Outcome.UNSUITABLE, *conflict)
     try:
         interpreter = reading.interpreter()
-        needs_restart = _verify(interpreter, checks_agent=not reading.has_own_program)
+        release, needs_restart = _verify(interpreter, checks_agent=not reading.has_own_program)
     except _UnsuitableError as error:
         return result(Outcome.UNSUITABLE, *error.args)
     except UnknownInterpreterError as error:
@@ -160,6 +178,9 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
             "Run this command as root while supervisord is running, or with the directory of "
             "supervisord's own script first on the PATH",
         )
+
+    if release not in TESTED_SUPERVISORS:
+        warning = _untested_release(reading, interpreter, release)
     if needs_restart:
         return result(
             Outcome.NEEDS_RESTART,
@@ -169,11 +190,27 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
             "Restart supervisord instead of reloading it, for example with "
             "'systemctl restart supervisor'",
         )
-    return InterpreterCheck(Outcome.SUITABLE, interpreter)
+    return InterpreterCheck(Outcome.SUITABLE, interpreter, warning=warning)
 
 
-def _verify(interpreter: Interpreter, *, checks_agent: bool) -> bool:
-    """Check that the interpreter can run Supvisors; return whether supervisord needs a restart.
+def _untested_release(reading: ParsedConf, interpreter: Interpreter, release: str) -> ConfigProblem:
+    problem = (
+        f"{_subject(interpreter)} with Supervisor {release}, but Supvisors {__version__} was "
+        f"tested only with {' and '.join(TESTED_SUPERVISORS)}. The plugin replaces internal "
+        "functions of Supervisor, which may work differently in this release"
+    )
+    hint = (
+        f"Install Supervisor {TESTED_SUPERVISORS[-1]} and restart supervisord, or try a failover "
+        "on test hosts before you rely on this release"
+    )
+    return ConfigProblem(reading.file, None, "", "", problem, hint, "")
+
+
+def _verify(interpreter: Interpreter, *, checks_agent: bool) -> tuple[str, bool]:
+    """Check that the interpreter can run Supvisors.
+
+    Returns:
+        its release of Supervisor, and whether supervisord needs a restart.
 
     Raises:
         _UnsuitableError: the interpreter cannot run Supvisors.
@@ -182,7 +219,7 @@ def _verify(interpreter: Interpreter, *, checks_agent: bool) -> bool:
     if is_path_current and _is_our_environment(interpreter):
         _require_supervisor(interpreter, _Probe(supervisor=VERSION))
         if all(map(importlib.util.find_spec, _AGENT_LIBRARIES)):
-            return False  # this process has imported the plugin
+            return VERSION, False  # this process has imported the plugin
     # The start time is rounded down to a clock tick, and Python needs some time to start.
     probe = _probe(interpreter, 0 if is_path_current else interpreter.started_s + 0.02)
     needs_restart = not is_path_current and (bool(probe.error) or probe.supvisors != __version__)
@@ -191,7 +228,7 @@ def _verify(interpreter: Interpreter, *, checks_agent: bool) -> bool:
     _require_plugin(interpreter, probe)
     if checks_agent:
         _require_agent(interpreter, probe)
-    return needs_restart
+    return probe.supervisor, needs_restart
 
 
 def _has_loaded_plugin(interpreter: Interpreter) -> bool:
