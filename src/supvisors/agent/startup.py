@@ -130,7 +130,8 @@ def read_roster(
     if not saved and not settings.is_member and not settings.servers:  # NATS: see `Enrolment`
         found = with_hosts_in_table(settings)
         names = {entry.name for entry in found.addresses}
-        names.update(keys.peers if keys is not None else ())
+        if keys is not None:
+            names.update(keys.peers)
         if missing := names.difference(entry.name for entry in settings.addresses):
             return found, initial_roster(found, ()), tuple(sorted(missing))
     roster = initial_roster(settings, saved)

@@ -104,10 +104,10 @@ def configured(
     """
     addresses: list[str] = []
     for server in servers:
-        is_unix = "file" in server
-        addresses += (
-            _spellings(server["file"]) if is_unix else [f"{server['host']}:{server['port']}"]
-        )
+        if "file" in server:  # a unix socket
+            addresses += _spellings(server["file"])
+        else:
+            addresses.append(f"{server['host']}:{server['port']}")
     return Instance(
         _spellings(conf), _spellings(pidfile), addresses, has_fixed_addresses=has_fixed_addresses
     )

@@ -27,9 +27,12 @@ def restore_backup(
     lookup.check_master(context.view)
     backup, plan = _files(context).plan(text, is_forced=force)
     is_hosts_only = bool(plan.waiting_for) and not dry_run
+    changes = list(plan.host_changes)
+    if not is_hosts_only:
+        changes += plan.changes
     body = RestoreBody(
         taken_ms=backup.taken_ns // 1_000_000,
-        changes=plan.host_changes + ([] if is_hosts_only else plan.changes),
+        changes=changes,
         skipped=plan.skipped,
         waiting_for=plan.waiting_for,
     )

@@ -407,14 +407,18 @@ def _check_args(
         text = f"the extra arguments are invalid ({error}). Hint: quote them as for a shell"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text) from None
     _check_role(context, targets, extra_args)
-    for name in targets if extra_args else ():
+    if not extra_args:
+        return
+    for name in targets:
         if reason := rejections.extra_arguments(name, _allowed(context, name), is_here=is_here):
             raise CommandRejectedError("FAILED", reason)
 
 
 def _check_role(context: CommandContext, targets: Sequence[str], extra_args: str) -> None:
     """Reject arguments that could give the role `operate` the rights of a program's user."""
-    for name in targets if extra_args and context.role is Role.OPERATE else ():
+    if not extra_args or context.role is not Role.OPERATE:
+        return
+    for name in targets:
         group, _, process = name.partition(":")
         if context.rules.process(group, process).extra_args is None:
             raise CommandRejectedError(

@@ -18,6 +18,8 @@ from supvisors.core.view import HELD, ClusterView
 from supvisors.domain.model import (
     PRESENT_STATES,
     AddressState,
+    ProcessInfo,
+    ProcessRule,
     ProcessState,
     process_index,
 )
@@ -135,27 +137,57 @@ class _Expectation:
         """
         info = max((each.info for each in reports), key=lambda each: each.event_ns)
         name = info.namespec
+
+        # Our own programs have no rules, and run on every host that is up.
         if name in (AGENT, HTTP_SERVER):
             return sum(each.address in self._up for each in reports)
+
+        # The cluster does not keep an unmanaged program or an init job running.
         rule = self._rules.process(info.group, info.name)
         if not self._rules.is_managed(info.group) or rule.wait_exit:
             return None
+
+        # An operator has stopped it, or has scaled its program down.
         desired = self._desired_states.get((name, ""), "auto")
-        if desired in ("stopped", "surplus") or (desired in HELD and not present):
+        if desired in ("stopped", "surplus"):
             return 0
-        if not present:
-            application = self._rules.application(info.group)
-            is_automatic = rule.start_sequence > 0 and application.start_sequence > 0
-            has_finished = info.state is ProcessState.EXITED and info.expected
-            if has_finished or not (is_automatic or desired == "started"):
-                return None
+
+        # Disabling a program prevents its starts, but does not stop a running copy.
+        if desired in HELD and not present:
+            return 0
+
+        # It has completed, or it starts only on command and has not been started.
+        if not present and not self._should_start(info, rule, desired):
+            return None
+
         if rule.single:
             return 1
+        return self._count_replicas(info, rule, reports, present)
+
+    def _should_start(self, info: ProcessInfo, rule: ProcessRule, desired: str) -> bool:
+        """Return whether a process that runs nowhere is expected to start."""
+        if info.state is ProcessState.EXITED and info.expected:
+            return False
+        application = self._rules.application(info.group)
+        is_automatic = rule.start_sequence > 0 and application.start_sequence > 0
+        return is_automatic or desired == "started"
+
+    def _count_replicas(
+        self,
+        info: ProcessInfo,
+        rule: ProcessRule,
+        reports: Sequence[ProcessOnAddress],
+        present: set[str],
+    ) -> int:
+        """Return the number of hosts that should each run a copy of a process."""
         index = next((each.info.index for each in reports if each.info.index is not None), None)
         allowed = rule.allowed_hosts(process_index(info.name, index), self._hosts, self._labelled)
-        named = {each.address for each in reports}.intersection(allowed)
-        return sum(
-            self._desired_states.get((name, host)) not in HELD
-            for host in named
-            if host in present or host not in self._unused
-        )
+
+        count = 0
+        for host in {each.address for each in reports}.intersection(allowed):
+            if self._desired_states.get((info.namespec, host)) in HELD:
+                continue  # an operator has stopped or disabled this replica
+            if host in self._unused and host not in present:
+                continue  # the host is drained or absent, and its copy has stopped
+            count += 1
+        return count

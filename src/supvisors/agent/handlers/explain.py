@@ -68,8 +68,8 @@ def _member(
 ) -> results.ProcessReasonBody:
     application, _, process = namespec.partition(":")
     rule = context.rules.process(application, process)
-    for each in context.infos(namespec)[:1] if rule.infers_required else ():
-        rule = rule.for_kind(each.info.kind)
+    if rule.infers_required and (reports := context.infos(namespec)):
+        rule = rule.for_kind(reports[0].info.kind)
     return {
         "namespec": namespec,
         "start_sequence": rule.start_sequence,

@@ -130,62 +130,106 @@ def _effects(
     """Yield warnings about the effects of new rules on the programs that the hosts have now."""
     view = context.view
     held = _held(view)
-    starting = []
-    conflicting: dict[str, list[ProcessStatus]] = {}
-    for status in view.processes:
-        group = status.application_name
-        name = status.process_name
-        namespec = lookup.name_of(status)
-        if not new.is_managed(group) or (namespec, "") in held:
-            continue
-        is_new = is_automatic(new, group, name) and not is_automatic(context.rules, group, name)
-        is_single = new.process(group, name).single
-        was_single = context.rules.is_managed(group) and context.rules.process(group, name).single
-        # A program that has one instance ignores the stops of its former replicas.
-        drops_stops = is_single and not was_single and is_automatic(new, group, name)
-        if drops_stops and not is_new:
-            is_new = any((namespec, host.address_name) in held for host in view.addresses)
-        if is_new and not status.addresses:
-            starting.append(namespec)
-        elif is_single and len(status.addresses) > 1:
-            conflicting.setdefault(group, []).append(status)
-    if starting:
-        yield f"these programs will now start automatically: {_names(starting)}"
-    for group, statuses in conflicting.items():
+    affected = [
+        status
+        for status in view.processes
+        if new.is_managed(status.application_name) and (lookup.name_of(status), "") not in held
+    ]
+
+    if starting := [each for each in affected if _will_start(context, new, each, held)]:
+        yield f"these programs will now start automatically: {_process_names(starting)}"
+
+    for group, statuses in _new_conflicts(new, affected).items():
         yield (
             "these programs run on several hosts, but may now have only one copy: "
-            f"{_names(list(map(lookup.name_of, statuses)))}. The cluster may stop the others. "
+            f"{_process_names(statuses)}. The cluster may stop the others. "
             f"Hint: if it reports a conflict, run: {_keep_command(view, new, group, statuses)}"
         )
+
     groups = {status.application_name for status in view.processes}
-    # The files of members are not known here, so their groups may remain.
-    kept = {e.info.group for e in view.infos if view.directors and e.address not in view.directors}
-    managed = filter(context.rules.is_managed, (groups - deleted) | kept)
+    remaining = (groups - deleted) | _groups_of_members(view)
+    managed = filter(context.rules.is_managed, remaining)
     if removed := sorted(group for group in managed if not new.is_managed(group)):
         yield f"these applications lose their rules, including failover: {_names(removed)}"
-    if unknown := sorted(set(new.applications) - groups - {n.partition(":")[0] for n in planned}):
+
+    planned_groups = {namespec.partition(":")[0] for namespec in planned}
+    if unknown := sorted(set(new.applications) - groups - planned_groups):
         yield (
             f"no host has a group or program for these applications: {_names(unknown)}. If they "
             "are new, run 'supvisors cluster update' next"
         )
 
 
+def _will_start(
+    context: CommandContext, new: RuleBook, status: ProcessStatus, held: set[tuple[str, str]]
+) -> bool:
+    """Return whether the new rules start a process that the current rules leave stopped."""
+    old = context.rules
+    group = status.application_name
+    name = status.process_name
+    if status.addresses or not is_automatic(new, group, name):
+        return False
+
+    if not is_automatic(old, group, name):
+        return True
+
+    # A program that now has one instance ignores the stops of its former replicas.
+    was_single = old.is_managed(group) and old.process(group, name).single
+    if new.process(group, name).single and not was_single:
+        namespec = lookup.name_of(status)
+        return any((namespec, host.address_name) in held for host in context.view.addresses)
+
+    return False
+
+
+def _new_conflicts(
+    new: RuleBook, statuses: Iterable[ProcessStatus]
+) -> dict[str, list[ProcessStatus]]:
+    """Return, by application, the processes that run on more hosts than the new rules allow."""
+    conflicts: dict[str, list[ProcessStatus]] = {}
+    for status in statuses:
+        rule = new.process(status.application_name, status.process_name)
+        if rule.single and len(status.addresses) > 1:
+            conflicts.setdefault(status.application_name, []).append(status)
+    return conflicts
+
+
+def _groups_of_members(view: ClusterView) -> set[str]:
+    """Return the groups of the members, which may remain because their files are not known here."""
+    if not view.directors:
+        return set()
+    return {each.info.group for each in view.infos if each.address not in view.directors}
+
+
 def _keep_command(
     view: ClusterView, new: RuleBook, group: str, conflicts: list[ProcessStatus]
 ) -> str:
     """Return the shell command that keeps one copy of each process, together or spread."""
+    application = new.application(group)
     statuses = lookup.processes(view, f"{group}:*")
-    host = Counter(name for each in statuses for name in each.addresses).most_common(1)[0][0]
-    host = host if new.application(group).is_colocated or len(statuses) == 1 else "*"
-    kept = {f"{group}:*" if any(each.process_name == group for each in statuses) else group: host}
-    is_by_node = new.application(group).distribution is Distribution.SINGLE_NODE
+    copies_by_host = Counter(name for each in statuses for name in each.addresses)
+    host = copies_by_host.most_common(1)[0][0]
+    if not application.is_colocated and len(statuses) > 1:
+        host = "*"  # the master chooses a host for each process
+
+    is_by_node = application.distribution is Distribution.SINGLE_NODE
     if is_by_node and any(host not in each.addresses for each in conflicts):
-        kept = {lookup.name_of(each): each.addresses[0] for each in conflicts}
-    return "; ".join(f"supvisors conciliate --keep {shlex.join((kept[n], n))}" for n in kept)
+        hosts = {lookup.name_of(each): each.addresses[0] for each in conflicts}
+    elif any(each.process_name == group for each in statuses):
+        hosts = {f"{group}:*": host}  # the bare name would mean only that process
+    else:
+        hosts = {group: host}
+
+    arguments = (shlex.join((address, name)) for name, address in hosts.items())
+    return "; ".join(f"supvisors conciliate --keep {each}" for each in arguments)
 
 
 def _held(view: ClusterView) -> set[tuple[str, str]]:
     return {(each.name, each.address) for each in view.intents if each.wanted in HELD}
+
+
+def _process_names(statuses: Iterable[ProcessStatus]) -> str:
+    return _names([lookup.name_of(status) for status in statuses])
 
 
 def _names(names: list[str]) -> str:

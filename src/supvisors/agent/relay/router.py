@@ -323,7 +323,9 @@ class RelayRouter(Router):
         If the next agent is not a member, it fetches the later events from those hosts.
         """
         for host, incarnations in self._mirror.marks.incarnations().items():
-            for boot, number in reversed(incarnations) if host != self._address else ():
+            if host == self._address:
+                continue
+            for boot, number in reversed(incarnations):
                 self._events.store_only(EventsBegin(host, boot, number))
 
     def close(self) -> None:

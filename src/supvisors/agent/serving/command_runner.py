@@ -255,7 +255,8 @@ class CommandRunner:
                 reply(fault=error.fault, text=error.text)
                 return
             if body is not None:
-                body["notes"] += [text] if fault == NOT_SAVED else []
+                if fault == NOT_SAVED:
+                    body["notes"].append(text)
                 reply(result=body)
             elif time.monotonic() < received_s + LIMIT_S:
                 loop.call_later(VERIFY_POLL_S, check)

@@ -11,6 +11,7 @@ import os
 import signal
 import time
 from collections import deque
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -67,6 +68,25 @@ class _Ending:
     kill_s: float = 0.0
     has_leader: bool = True
 
+    def signal_group(self, *, has_leader: bool) -> None:
+        """Send SIGTERM once the main process has exited, and SIGKILL once that is due."""
+        if self.group is None:
+            return
+        if self.has_leader and not has_leader:
+            self.has_leader = False
+            self.group.send(signal.SIGTERM)
+        if time.monotonic() >= self.kill_s:
+            self.group.send(signal.SIGKILL)
+
+    def has_processes(self, tree: ProcessTree, leader_pid: int | None) -> bool:
+        """Return whether any of the run's processes is left, apart from zombies."""
+        if self.group is None:
+            return False
+        # `has_members` does not count the processes that this user may not signal.
+        if leader_pid and any(each.state != "Z" for each in tree.family(leader_pid)):
+            return True
+        return self.group.has_members()
+
 
 class SupervisordWatch:
     """Passes actions to supervisord, and performs the stops itself during a stall."""
@@ -117,26 +137,44 @@ class SupervisordWatch:
         self._renewed_s = max(self._renewed_s, arguments.get("since_s", 0.0))
         if not self._link.is_stalled:
             return await self._link.do(action, **arguments)
-        if action == "execution":
-            return DoneFrame(0, "FAILED")  # the checks continue with the facts that they have
+
         run = self._core.local_run(name)
+        live_run = run if run is not None and run.is_alive else None
         command = arguments.get("run")
-        is_alive = run is not None and run.is_alive
-        if action == "restart_unhealthy" or arguments.get("outcome") is CheckOutcome.FAILED:
-            is_current = run and is_alive and run.execution_id == arguments["execution"]
-            # After that many failures the check may be wrong, so the process is left running.
-            if run and is_current and run.failures < HOST_FAILURES_MAX and name in self._services():
-                why = arguments.get("reason", run.health_reason)
-                run = replace(run, phase=Phase.CRASHED, error=why)
-                self._end(name, run, ProcessCause(CauseCode.UNHEALTHY, why))
-        elif action == "stop" and command and run and is_alive and run.is_same(command):
-            self._end(name, replace(run, phase=Phase.STOPPED_BY_COMMAND), arguments["cause"])
-        elif command and not is_alive:  # withdraw the start, so that another host can be chosen
+        outcome = arguments.get("outcome")
+
+        # The checks continue with the facts that they have.
+        if action == "execution":
+            return DoneFrame(0, "FAILED")
+
+        # A service that fails its liveness check cannot restart here, so it has to move.
+        if action == "restart_unhealthy" or outcome is CheckOutcome.FAILED:
+            if live_run and live_run.execution_id == arguments["execution"]:
+                self._end_unhealthy(name, live_run, arguments.get("reason", live_run.health_reason))
+            return DoneFrame(0)
+
+        # The master stops a run, for example because `supvisors restart` moves it.
+        if action == "stop" and command and live_run and live_run.is_same(command):
+            self._end(name, replace(live_run, phase=Phase.STOPPED_BY_COMMAND), arguments["cause"])
+            return DoneFrame(0)
+
+        # A start is withdrawn, so that the master can choose another host.
+        if command and not live_run:
             run = Run(command.incarnation, command.run_id, Origin.MASTER, command.generation)
             self._end(name, replace(run, round=command.round, phase=Phase.STOPPED_BY_COMMAND))
-        elif arguments.get("outcome") is not CheckOutcome.RECOVERED:
-            return await self._link.do(action, **arguments)
-        return DoneFrame(0)
+            return DoneFrame(0)
+
+        # Like the failure before it, a recovery is not passed on during a stall.
+        if outcome is CheckOutcome.RECOVERED:
+            return DoneFrame(0)
+
+        return await self._link.do(action, **arguments)
+
+    def _end_unhealthy(self, name: str, run: Run, why: str) -> None:
+        # After that many failures the check may be wrong, so the process is left running.
+        if run.failures < HOST_FAILURES_MAX and name in self._services():
+            crashed = replace(run, phase=Phase.CRASHED, error=why)
+            self._end(name, crashed, ProcessCause(CauseCode.UNHEALTHY, why))
 
     def _services(self) -> dict[str, Instruction]:
         """Return the programs that a master would replace. Others must keep their `autorestart`."""
@@ -155,36 +193,53 @@ class SupervisordWatch:
             self._endings[name] = _Ending(run)
 
     def _check_processes(self) -> None:
+        """Advance the stops that have begun, and end the runs that supervisord would have ended."""
         # A stop must have been delivered before the processes are listed.
         delivered = set(self._endings) if self._link.is_flushed else set()
-        supervisord_pid = self._hello.supervisord_pid
-        entries = {e.namespec: e for e in survivors(self._hello.pid_table_path, supervisord_pid)}
+        listed = survivors(self._hello.pid_table_path, self._hello.supervisord_pid)
+        entries = {entry.namespec: entry for entry in listed}
         tree = ProcessTree()
-        listed = {entry.pid for entry in entries.values()}
-        # supervisord may have stalled between a fork and the update of its PID table.
-        has_new_child = any(
-            each.pid not in listed
-            and boot_ns(each.started + 1) >= self._link.responded_ns
-            and not (_is_guard(each.pid) or is_file_helper(each.pid))
-            for each in tree.family(supervisord_pid)
-            if each.parent == supervisord_pid and each.state != "Z"
-        )
+        has_new_child = self._has_new_child(tree, {entry.pid for entry in entries.values()})
+
         services = self._services()
         snapshot = self._core.peer_list(self._address)
-        for info in snapshot.processes if snapshot is not None else ():
+        if snapshot is None:
+            return
+
+        for info in snapshot.processes:
             name = info.namespec
+            entry = entries.get(name)
             run = self._core.local_run(name)
+
+            # The program may have a process that the PID table lacks, so no end is certain.
             stat = read_stat(info.pid)
-            if name not in entries and (stat.state != "Z" if stat else has_new_child):
-                continue  # it may have a process that the PID table lacks
+            may_be_running = stat.state != "Z" if stat else has_new_child
+            if entry is None and may_be_running:
+                continue
+
             if name in delivered:
-                self._stop_processes(info, entries.get(name), tree)
-            elif not (run and run.is_alive):
+                self._stop_processes(info, entry, tree)
+            elif run is None or not run.is_alive:
                 continue
             elif run.phase not in ACTIVE_PHASES and self._core.rules.is_managed(info.group):
+                # supervisord has stalled after the end of the run, but before its last exit.
                 self._end(name, run, info.why)
-            elif name in services and name not in entries:
+            elif entry is None and name in services:
+                # A service has exited, and supervisord cannot report that or restart it.
                 self._handle_exit(info, run, services[name])
+
+    def _has_new_child(self, tree: ProcessTree, listed_pids: Collection[int]) -> bool:
+        """Return whether supervisord may have stalled between a fork and its PID table's update."""
+        supervisord_pid = self._hello.supervisord_pid
+        for child in tree.family(supervisord_pid):
+            if child.parent != supervisord_pid or child.state == "Z" or child.pid in listed_pids:
+                continue
+            if boot_ns(child.started + 1) < self._link.responded_ns:
+                continue  # supervisord has responded since this fork
+            # A fence guard, or a child that hangs on a file, never becomes a program.
+            if not (_is_guard(child.pid) or is_file_helper(child.pid)):
+                return True
+        return False
 
     def _handle_exit(self, info: ProcessInfo, run: Run, instruction: Instruction) -> None:
         zombie = read_stat(info.pid)
@@ -198,30 +253,38 @@ class SupervisordWatch:
             self._end(info.namespec, run, ProcessCause(code, why))
 
     def _stop_processes(self, info: ProcessInfo, entry: PidEntry | None, tree: ProcessTree) -> None:
-        """Advance the stop of a run, and report its end if no process is left."""
+        """Advance the stop of a run, and report its end if no process is left.
+
+        Args:
+            entry: the program's main process, or None if that has exited.
+        """
         ending = self._endings[info.namespec]
         if entry and not (entry.run and ending.run.is_same(entry.run)):
-            return
-        last = self._core.local_run(info.namespec)
-        old_pid = self._groups.get(info.namespec) if last and last.is_alive else None
-        pid = entry.pid if entry else info.pid or old_pid
+            return  # the process belongs to another run
+
+        pid = entry.pid if entry else self._exited_leader(info)
+        # Without an entry, a live process with that PID is not known to belong to this run.
         if ending.group is None and pid and (entry or not start_time(pid)):
             ending.group = ProcessGroup(pid)
             ending.group.add_descendants(tree)
             ending.kill_s = time.monotonic() + info.timing.stopwaitsecs
             if entry and not entry.stopping:
                 entry.stop()
-        if ending.group and ending.has_leader and not entry:
-            ending.has_leader = False
-            ending.group.send(signal.SIGTERM)
-        if ending.group and time.monotonic() >= ending.kill_s:
-            ending.group.send(signal.SIGKILL)
-        # `has_members` does not count the processes that this user may not signal.
-        is_left = ending.group and pid and any(each.state != "Z" for each in tree.family(pid))
-        if not (entry or is_left or (ending.group and ending.group.has_members())):
-            run = replace(ending.run, is_alive=False, health=HealthState.NONE, health_reason="")
-            self._ended.append(ProgramReport(info.namespec, run.run_id, run))
-            del self._endings[info.namespec]
+
+        ending.signal_group(has_leader=entry is not None)
+        if entry or ending.has_processes(tree, pid):
+            return
+
+        run = replace(ending.run, is_alive=False, health=HealthState.NONE, health_reason="")
+        self._ended.append(ProgramReport(info.namespec, run.run_id, run))
+        del self._endings[info.namespec]
+
+    def _exited_leader(self, info: ProcessInfo) -> int | None:
+        """Return the PID of a program's last main process, whose group may still have members."""
+        if info.pid:
+            return info.pid
+        run = self._core.local_run(info.namespec)
+        return self._groups.get(info.namespec) if run and run.is_alive else None
 
 
 def _is_guard(pid: int) -> bool:

@@ -20,7 +20,7 @@ import sys
 import tempfile
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
@@ -189,44 +189,78 @@ def collect(
         environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
         directory: the directory from which the relative paths in `CLASSIC_PATHS` start.
     """
-    file = parser.section_to_file.get(section, configfile) or ""
     expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
+    if section == SECTION:
+        return _collect_main_section(parser, configfile, expansions, directory)
+
+    options, problems = _expand_options(_written(parser, section), expansions)
+    file = parser.section_to_file.get(section, configfile) or ""
+    return ExpandedOptions(file, options, problems)
+
+
+def _collect_main_section(
+    parser: UnhosedConfigParser,
+    configfile: str | None,
+    expansions: Mapping[str, object],
+    directory: str,
+) -> ExpandedOptions:
+    """Return the options of `[supvisors]`, together with those in `[rpcinterface:supvisors]`."""
+    own = _written(parser, SECTION)
+    in_plugin = _written(parser, PLUGIN_SECTION)
+    in_plugin = {name: text for name, text in in_plugin.items() if name not in PLUGIN_OPTIONS}
+    written = in_plugin | own
+    options, problems = _expand_options(written, expansions)
+
+    for option in CLASSIC_PATHS:
+        if option in options and option not in problems:
+            options[option] = _absolute(option, options[option].strip(), directory)
+
+    # The agent reports the other repeated options. The HTTP server does not receive `classic`.
+    repeated = tuple(name for name in own if name in in_plugin)
+    for option in repeated:
+        if option.startswith("http_"):
+            problems[option] = f"this option is set in both [{SECTION}] and [{PLUGIN_SECTION}]"
+
+    plugin_file = parser.section_to_file.get(PLUGIN_SECTION, configfile) or ""
+    file = parser.section_to_file.get(SECTION, configfile) or ""
+    if in_plugin and not own:  # a configuration of classic Supvisors
+        file = plugin_file
+
+    state_dir = None
+    if "state_dir" not in options and isinstance(configfile, str):
+        user = options.get("user", "").strip()
+        state_dir = _default_state_dir(parser, configfile, user, expansions)
+
+    return ExpandedOptions(
+        file=file,
+        options=options,
+        problems=problems,
+        state_dir=state_dir,
+        state_dir_option=written.get("state_dir", ""),
+        has_fixed_addresses=_has_fixed_addresses(parser),
+        classic={
+            "plugin_file": plugin_file,
+            "plugin_options": tuple(name for name in in_plugin if name not in own),
+            "repeated": repeated,
+            **_inet_address(parser, expansions),
+            "directory": directory,
+        },
+    )
+
+
+def _expand_options(
+    written: Mapping[str, str], expansions: Mapping[str, object]
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the fields `options` and `problems` of `ExpandedOptions`."""
     options: dict[str, str] = {}
     problems: dict[str, str] = {}
-    own = _written(parser, section)
-    in_plugin = _written(parser, PLUGIN_SECTION) if section == SECTION else {}
-    in_plugin = {name: text for name, text in in_plugin.items() if name not in PLUGIN_OPTIONS}
-    for option, written in (in_plugin | own).items():
+    for option, text in written.items():
         try:
-            options[option] = expand(written, expansions, option)
+            options[option] = expand(text, expansions, option)
         except ExpansionError as error:
-            options[option] = written
+            options[option] = text
             problems[option] = f"{error.problem}. {error.fix}"
-    found = ExpandedOptions(file, options, problems)
-    if section != SECTION:
-        return found
-    for option in (name for name in CLASSIC_PATHS if name in options and name not in problems):
-        options[option] = _absolute(option, options[option].strip(), directory)
-    repeated = tuple(name for name in own if name in in_plugin)
-    for option in (name for name in repeated if name.startswith("http_")):
-        problems[option] = f"this option is set in both [{SECTION}] and [{PLUGIN_SECTION}]"
-    plugin_file = parser.section_to_file.get(PLUGIN_SECTION, configfile) or ""
-    classic = {
-        "plugin_file": plugin_file,
-        "plugin_options": tuple(name for name in in_plugin if name not in own),
-        "repeated": repeated,
-        **_inet_address(parser, expansions),
-        "directory": directory,
-    }
-    found = replace(found, has_fixed_addresses=_has_fixed_addresses(parser), classic=classic)
-    if in_plugin and not own:
-        found = replace(found, file=plugin_file)
-    if "state_dir" in options:
-        return replace(found, state_dir_option=(in_plugin | own)["state_dir"])
-    if not isinstance(configfile, str):
-        return found
-    state_dir = _default_state_dir(parser, configfile, options.get("user", "").strip(), expansions)
-    return replace(found, state_dir=state_dir)
+    return options, problems
 
 
 def _written(parser: UnhosedConfigParser, section: str) -> dict[str, str]:
@@ -361,9 +395,10 @@ def add_agent_program(
     parser: UnhosedConfigParser, user: str = "", *, has_http_program: bool = False
 ) -> None:
     """Add `[program:supvisors]`, or add our variables to it if the user has defined it."""
-    variables = {TAP_VARIABLE: PATHS.tap} | (
-        {CONTROL_SOCKET_VARIABLE: PATHS.control_socket} if has_http_program else {}
-    )
+    variables = {TAP_VARIABLE: PATHS.tap}
+    if has_http_program:
+        variables[CONTROL_SOCKET_VARIABLE] = PATHS.control_socket
+
     # The agent starts first and stops last, so that it sees every other program stop.
     _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
 

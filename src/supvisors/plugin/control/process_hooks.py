@@ -219,7 +219,9 @@ class ProcessHooks:
         for dispatcher in self.process.dispatchers.values():
             # The standard output of an event listener has only a `childlog`.
             logger = getattr(dispatcher, "normallog", getattr(dispatcher, "childlog", None))
-            for handler in logger.handlers if logger is not None else ():
+            if logger is None:
+                continue
+            for handler in logger.handlers:
                 if isinstance(handler, FileHandler):
                     log = self.logs[dispatcher.channel]
                     log.watch(handler, self._guard.wrap)

@@ -112,6 +112,12 @@ def _stop_process(hooks: ProcessHooks, cause: ProcessCause) -> None:
             process.stop()
 
 
+def _pipes_in_use(process: Subprocess) -> list[int]:
+    """Return our ends of the standard streams that another process still has open."""
+    pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS))
+    return [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]
+
+
 class RunControl:
     """Allows or rejects the starts in one supervisord, and tracks how each program's run ends.
 
@@ -546,14 +552,12 @@ class RunControl:
     ) -> bool:
         """Handle the rest of a managed program's process group after its leader has exited.
 
-        During a stop, the process stays STOPPING until its group is empty. Everything that waits
-        for the stop then waits for the group, which is killed after `stopwaitsecs`. After
-        a crash the rest is stopped likewise, because it could otherwise run beside a replacement.
-        After any other exit it is left alone: it may be a daemon that the program has started.
+        `_must_end_group` decides whether the rest is stopped. If so, it is killed after
+        `stopwaitsecs`. During a stop, the process stays STOPPING until then, so that everything
+        that waits for the stop also waits for the group.
 
-        This applies to services, to programs with `killasgroup`, and to those with health checks.
-        Checks test all of a program's processes, so they add the descendants in other groups.
-        So does `self_fence`, because no part of such a program may run twice.
+        The rest can include descendants in other groups. Health checks test all of a program's
+        processes, and no part of a program with `self_fence` may run twice.
 
         Args:
             status: the leader's wait status.
@@ -561,37 +565,73 @@ class RunControl:
         Returns:
             whether `finish` is called later, from here.
         """
-        process = hooks.process
-        config = process.config
-        group = self._families.get(hooks) or ProcessGroup(pid)
+        config = hooks.process.config
         instruction = self.tracker.instruction(hooks.namespec)
-        is_checked = instruction.has_checks or hooks in self._families
-        # `stopasgroup` implies `killasgroup`.
-        owns_group = is_checked or (instruction.is_managed and config.killasgroup)
-        owns_family = is_checked or self._is_self_fenced(hooks.namespec)
-        if not (owns_group or owns_family or instruction.is_service):
+        is_stopping = hooks.process.state == ProcessStates.STOPPING
+        if not self._must_end_group(hooks, status):
             return False
-        is_stopping = bool(process.state == ProcessStates.STOPPING)
-        is_unwanted = instruction.keeps_running or (is_checked and hooks.is_adopted)
-        is_expected = hooks.is_expected(status)
-        if is_expected and hooks.autorestarts(is_expected) and not owns_group:
-            is_unwanted = False  # a worker exits after some tasks, which its children may finish
-        is_crash = not is_expected and status != UNKNOWN_STATUS
-        if not (is_stopping or is_unwanted or is_crash):
-            return False
-        pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS) if owns_family)
-        if in_use := [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]:
-            self._add_descendants(group, in_use)
+
+        group = self._families.get(hooks) or ProcessGroup(pid)
+        owns_descendants = self._is_checked(hooks) or self._is_self_fenced(hooks.namespec)
+        if owns_descendants and (pipes := _pipes_in_use(hooks.process)):
+            self._add_descendants(group, pipes)
         if not group.exists():
             return False
-        if owns_family or instruction.is_service or config.stopasgroup:
-            group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)
-        kill_s = (hooks.stopped_s if is_stopping else time.monotonic()) + config.stopwaitsecs
-        remainder = _Remainder(hooks.namespec, group, kill_s, finish if is_stopping else None)
+
+        # With only `killasgroup`, the rest gets no signal before SIGKILL, as in plain Supervisor.
+        if owns_descendants or instruction.is_service or config.stopasgroup:
+            has_signalled_group = is_stopping and config.stopasgroup  # Supervisor has done that
+            group.send(config.stopsignal, skips_group=has_signalled_group)
+
+        if is_stopping:
+            kill_s = hooks.stopped_s + config.stopwaitsecs
+            self._await_remainder(_Remainder(hooks.namespec, group, kill_s, finish))
+        else:
+            kill_s = time.monotonic() + config.stopwaitsecs
+            self._await_remainder(_Remainder(hooks.namespec, group, kill_s))
+        return is_stopping
+
+    def _must_end_group(self, hooks: ProcessHooks, status: int) -> bool:
+        """Return whether the rest of a process group must end, after its leader has exited."""
+        instruction = self.tracker.instruction(hooks.namespec)
+        is_checked = self._is_checked(hooks)
+        is_expected = hooks.is_expected(status)
+        # `stopasgroup` implies `killasgroup`.
+        owns_group = is_checked or (instruction.is_managed and hooks.process.config.killasgroup)
+
+        # Any other program, such as an unmanaged one, behaves as under plain Supervisor.
+        if not (owns_group or instruction.is_service or self._is_self_fenced(hooks.namespec)):
+            return False
+
+        # A stop of `sh -c` ends only the shell. After a drain, its child would run twice.
+        if hooks.process.state == ProcessStates.STOPPING:
+            return True
+
+        # After a crash, the rest could run beside a replacement.
+        if not is_expected and status != UNKNOWN_STATUS:
+            return True
+
+        # A worker exits after some tasks and is restarted. Its children may finish those tasks.
+        if is_expected and hooks.autorestarts(is_expected) and not owns_group:
+            return False
+
+        # Any other exit of a program that must keep running counts as a crash.
+        if instruction.keeps_running:
+            return True
+
+        # Otherwise the rest is left alone: an init job may have started a daemon on purpose. The
+        # exception is an adopted process with checks, whose exit status is unknown. It may have
+        # crashed, and its old workers could hold the port or pass the next process's checks.
+        return is_checked and hooks.is_adopted
+
+    def _await_remainder(self, remainder: _Remainder) -> None:
         self._remainders.append(remainder)
         if len(self._remainders) == 1:
             self._schedule_poll()
-        return is_stopping
+
+    def _is_checked(self, hooks: ProcessHooks) -> bool:
+        """Return whether a process has health checks, or its descendants are being stopped."""
+        return self.tracker.instruction(hooks.namespec).has_checks or hooks in self._families
 
     def _is_self_fenced(self, namespec: str) -> bool:
         run = self.tracker.run(namespec)

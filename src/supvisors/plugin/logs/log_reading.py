@@ -156,7 +156,7 @@ class ProgramLog:
                 continue
             with stream:
                 gap = gap or offset > size
-                first = 0 if gap else offset + size if offset < 0 else offset
+                first = 0 if gap else _from_start(offset, size)
                 gap = gap or (file_id != 0 and 0 < first < file.start)
                 first = max(first, file.start)
                 data = os.pread(stream.fileno(), max(0, min(length, size - first)), first)
@@ -273,9 +273,13 @@ class ProgramLog:
             raise FileNotFoundError(errno.ENOENT, _DELETED, self.path)
         if is_open and file.name:
             return open(self._descriptor_path(), "rb", buffering=0), file.info.st_size
+
+        if file.is_truncated:
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), self.path)
+
         # An unverified file has the name to which a link has led, without that link.
         names = self.path, rotated.get(file.info.st_ino), file.is_verified and file.name
-        for name in () if file.is_truncated else filter(None, names):
+        for name in filter(None, names):
             with suppress(OSError):
                 stream, info = self._open_name(str(name), file)
                 if os.path.samestat(info, file.info) and info.st_size >= file.info.st_size:
@@ -300,6 +304,11 @@ class ProgramLog:
             stream.close()
             raise UnreadableFileError(errno.EPERM, _UNTRUSTED, name)
         return stream, info
+
+
+def _from_start(offset: int, size: int) -> int:
+    """Convert a negative offset, which counts from the end of a file."""
+    return offset + size if offset < 0 else offset
 
 
 def _rotated_names(path: str) -> dict[int, str]:

@@ -103,8 +103,11 @@ def _read(text: str) -> dict[str, str]:
     Raises:
         ValueError: a part is neither `ACCESS` nor `FAMILY:ACCESS`, or a family is set twice.
     """
+    if not text.strip():
+        return {}
+
     written: dict[str, str] = {}
-    for part in text.split(",") if text.strip() else []:
+    for part in text.split(","):
         family, colon, allows = (word.strip().lower() for word in part.rpartition(":"))
         families = (family,) if colon else FAMILIES
         if allows not in ALLOWED or not set(families) <= set(FAMILIES):

@@ -344,29 +344,37 @@ class RunTracker:
         instruction = self.instruction(namespec)
         autorestarts = autorestarts and not instruction.is_scheduled
         is_done = is_expected and not instruction.keeps_running
+
         if self._leaving_phase:
             # A service manager may have sent SIGTERM to the process too, so its code means nothing.
             is_watched = instruction.is_sequenced or instruction.is_scheduled
             is_interrupted = self.conditions.leaving == "shutdown" and is_watched
-            is_done = is_done and not autorestarts and not is_interrupted
-            self.programs.end(program, Phase.COMPLETED if is_done else self._leaving_phase)
+            has_completed = is_done and not autorestarts and not is_interrupted
+            self.programs.end(program, Phase.COMPLETED if has_completed else self._leaving_phase)
         elif run := program.active_run:
-            phase = Phase.COMPLETED if is_done else Phase.CRASHED
             restarts = autorestarts and not instruction.is_disabled
             if is_expected and restarts:
                 # A worker that exits after a number of jobs may never reach ten minutes of uptime.
                 self.programs.update(program, failures=0)
-            elif not is_done:
-                restarts &= self.health.count_failure(program, self._monotonic_s(), error)
-            # Until a run is ready, its restarts belong to one start, which must be able to expire.
-            is_deferred = instruction.defers_autorestart and not run.awaits_readiness
-            if restarts and is_deferred and self.conditions.is_connected():
-                self.programs.end(program, Phase.RESTART_DUE)
-            elif restarts:
-                program.exit_phase = phase
+            elif not is_done and not self.health.count_failure(program, self._monotonic_s(), error):
+                restarts = False  # for example, the master may choose another host
+
+            phase = Phase.COMPLETED if is_done else Phase.CRASHED
+            if restarts:
+                self._restart_after_exit(program, run, phase)
             else:
                 self.programs.end(program, phase)
         return program.active_run is not None
+
+    def _restart_after_exit(self, program: Program, run: Run, exit_phase: Phase) -> None:
+        """Let `autorestart` continue a run, or leave the restart to the master."""
+        instruction = self.instruction(program.namespec)
+        # Until a run is ready, its restarts belong to one start, which must be able to expire.
+        is_deferred = instruction.defers_autorestart and not run.awaits_readiness
+        if is_deferred and self.conditions.is_connected():
+            self.programs.end(program, Phase.RESTART_DUE)
+        else:
+            program.exit_phase = exit_phase
 
     def gave_up(self, namespec: str, error: str = "") -> None:
         """Record that Supervisor has refused to spawn the process, or has stopped retrying."""
