@@ -255,6 +255,7 @@ class Agent:
         self._link.report_ready()
         self._loop.add_signal_handler(signal.SIGTERM, self._on_stop_signal)
         self._loop.add_signal_handler(signal.SIGINT, self._on_stop_signal)
+
         settings = self._config.settings
         self._log.write(
             "info",
@@ -267,6 +268,7 @@ class Agent:
                 ("boot", self._hello.boot),
             ],
         )
+
         self._send_heartbeat()
 
     async def start(self, nats_link: NatsLink | None, control_socket_path: str | None) -> None:
@@ -291,6 +293,7 @@ class Agent:
         )
         if nats_link is not None:
             self.handle(nats_link)
+
         self._tick()
         self._alarms.watch(lambda: self._router.view_for_alarms(self._core))
         self._link.start(self._name(), self._on_tap_input)
@@ -325,11 +328,13 @@ class Agent:
         """Pass one input to the core, and execute the outputs that it returns."""
         if self._exit_status.done():  # the next agent handles what arrives during shutdown
             return
+
         now = _now_s()
         revision = self._core.revision
         outputs = self._core.handle(now, input_)
         for output in outputs:
             self._perform(output)
+
         if self._core.is_confirmed:
             self._events.release()
         if self._core.revision != revision:
@@ -338,6 +343,7 @@ class Agent:
             self._checks.observe(input_)
         if self._trace is not None:
             self._trace.write(now, input_)
+
         self._set_timer(now)
         self._leave_if_done()
 
@@ -474,12 +480,15 @@ class Agent:
         if self._state_lock is not None:
             self._state_lock.refresh_in_background()
         self._log.retry()
+
         if not self._control_socket.has_client():
             self._events.availability.observe(wall_ms, {})
         valid_s = settings.tick_period_s + TICK_DELAY_MAX_S
         self._events.availability.tick(wall_ms, round(1000 * valid_s))
+
         if self._rules.is_director(self._name()):
             self._sections.adopt(self._link.status.loaded_sections, self._rules.sections)
+
         machine = self._machine.describe(settings)
         warnings = self._host_warnings()
         stall, ended = self._watch.poll()
@@ -583,9 +592,11 @@ class Agent:
         params = [msgspec.json.decode(param) for param in call.params]
         if call.method in ROUTED:  # an older plugin does not know the newer parameters
             params = ROUTED[call.method].with_defaults(params)
+
         by = call.by if CALLER_NAME.fullmatch(call.by) else ""
         send = partial(self._link.respond, call.id)
         invocation = Invocation(call.id, call.method, params, send, by, call.role)
+
         if by and call.method in ROUTED and ROUTED[call.method].is_mutating:
             self._perform(
                 LogEntry(
@@ -675,12 +686,14 @@ class Agent:
         if snapshot is None:  # supervisord died before it sent its process list
             self._exit_status.set_result(EXIT_GONE)
             return
+
         self._orphan_probe_server = OrphanProbeServer(
             self._hello.boot, self._peers.liveness.endpoint(), self._log
         )
         self._orphan_keeper = OrphanKeeper(
             local, snapshot, self.handle, self._leave, self._log, self._link.instructions
         )
+
         self._actions.replace_supervisord(self._orphan_keeper)
         if self._checks is not None:
             self._checks.replace_supervisord(self._orphan_keeper)

@@ -71,10 +71,12 @@ def decode(text: str) -> Backup:
         raise _rejected("it is not a Supvisors backup") from error
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise _rejected(f"it is truncated, or is not a Supvisors backup ({error})") from error
+
     if file.format != FORMAT:
         raise _rejected("it is not a Supvisors backup")
     if file.version != VERSION:
         raise _rejected(f"it has format version {file.version}, and this host reads {VERSION}")
+
     try:
         if file.sha256 != _checksum(file.content):
             raise _rejected("its checksum is wrong, so it was damaged or edited")
@@ -82,6 +84,7 @@ def decode(text: str) -> Backup:
         check_backup(backup)
     except (msgspec.ValidationError, InvalidValueError, RecursionError) as error:
         raise _rejected(f"it has an invalid value ({error})") from error
+
     if not is_plausible_backup(backup, time.time_ns()):
         raise _rejected("it has a timestamp that is too far in the future")
     return backup
@@ -95,6 +98,7 @@ def check_origin(saved: Backup, current: Backup) -> None:
     """
     if saved.cluster_id == current.cluster_id:
         return
+
     hosts = {(each.name, each.host, each.port) for each in current.roster}
     if saved.cluster_name != current.cluster_name:
         why = f"its cluster_name is {saved.cluster_name}, not {current.cluster_name}"
@@ -104,6 +108,7 @@ def check_origin(saved: Backup, current: Backup) -> None:
         why = "this cluster already existed with another ID when the backup was made"
     else:
         return
+
     text = (
         f"nothing was restored, because the backup is of another cluster: {why}. Hint: if this "
         "cluster replaces that one, set 'force' ('supvisors cluster restore FILE --force')"

@@ -83,6 +83,7 @@ async def start_agent(
         tap_path, position, log, inbox.on_call, inbox.on_supervisord_died, exit_status.done
     )
     hello = await link.open()
+
     try:
         agent = await _build(hello, link, inbox, trace=trace, log=log, exit_status=exit_status)
     except StartupError as error:
@@ -90,6 +91,7 @@ async def start_agent(
         await asyncio.sleep(0)  # let the event loop send the report before the connection closes
         link.close()
         raise
+
     log.use_threads()
     agent.report_ready()
     await asyncio.sleep(FIRST_PUBLICATION_DELAY_S)

@@ -40,9 +40,11 @@ def main() -> int:
             "to configure it",
         )
         return EXIT_GONE
+
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)  # survive 'supervisorctl signal … all'
     shorten_time_slice()
+
     status = asyncio.run(_run(tap, log))
     if status == _RESTART:
         sys.stdout.flush()
@@ -56,6 +58,7 @@ async def _run(tap: str, log: Log) -> int:
     cursor = os.path.join(os.path.dirname(tap), run_directory.CURSOR_NAME)
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, log.reopen)
     trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
+
     try:
         position = MappedPosition(run_directory.locate(cursor))
         if trace is not None and (last := trace.last_record()) is not None:
@@ -79,6 +82,7 @@ async def _run(tap: str, log: Log) -> int:
         )
         log.write("critical", reason, [("why", error)])
         return EXIT_REFUSED
+
     status = await exit_status
     await agent.close()
     if status == EXIT_GONE:

@@ -94,6 +94,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
         )
     except ConfigError as error:
         raise _startup_error(error.problems) from error
+
     for warning in warnings:
         if warning.is_note:
             log.write("info", "configuration note", [("message", warning)])
@@ -134,10 +135,12 @@ def read_roster(
             names.update(keys.peers)
         if missing := names.difference(entry.name for entry in settings.addresses):
             return found, initial_roster(found, ()), tuple(sorted(missing))
+
     roster = initial_roster(settings, saved)
     is_new = not settings.is_member and not any(entry.stamp for entry in saved) and roster != saved
     if is_new and (saved or len(roster) > 1):  # a later configuration may have no `address_list`
         records.save(PersistRoster(roster))
+
     for warning in ignored_address_warnings(settings, roster, _where(hello)):
         log.write("warn", "configuration warning", [("message", warning)])
     return with_roster(settings, roster), roster, ()
@@ -176,6 +179,7 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
     log.set_level(settings.loglevel)
     if settings.logfile is None:
         return
+
     if faults := check_logfile(settings, _where(hello), os.geteuid()):
         raise _startup_error(faults)
     try:
@@ -279,11 +283,13 @@ async def open_events(
             if not error.is_temporary:
                 raise _startup_error(error.problems) from error
             await asyncio.sleep(BIND_RETRY_S)
+
     auth = None
     if settings.event_host is not None:
         assert keys is not None, "event_host without keys is refused"
         assert settings.state_dir is not None, "keys lie in state_dir"
         auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
+
     events = EventService(ports, open_journal(settings, log), auth, log)
     if not ports:
         effect = "local event clients, the web UI and hooks receive nothing"
@@ -312,6 +318,7 @@ def _open_port(
         if error.errno == errno.EACCES:
             hint = "Choose a port that the agent's user is allowed to use, usually 1024 or above"
             is_temporary = False
+
     place = _where(hello)(option)
     raise ConfigError(
         (ConfigProblem(*place, option, value, problem, hint, is_temporary=is_temporary),)

@@ -97,6 +97,7 @@ class SupervisorActions:
         arguments = {k: v for k, v in request.items() if k not in ("do", "id", "until_ns")}
         done = {"type": "done", "id": request.get("id")}
         action = self._handlers.get(str(request.get("do")))
+
         try:
             if action is None:
                 raise RPCError(
@@ -116,6 +117,7 @@ class SupervisorActions:
             return {**done, "fault": getFaultDescription(error.code), "text": error.text}
         except (TypeError, ValueError) as error:
             return {**done, "fault": "INCORRECT_PARAMETERS", "text": str(error)}
+
         self._soon()
         return done if result is None else {**done, "result": result}
 
@@ -208,6 +210,7 @@ class SupervisorActions:
                 f"{namespec} has no {channel} log file. Hint: set {channel}_logfile to a file in "
                 "its section of Supervisor's configuration, and run 'supvisors cluster update'",
             )
+
         count = min(int(length), TAIL_BYTES_MAX)
         try:
             if position:
@@ -236,6 +239,7 @@ class SupervisorActions:
         run = self._tracker.run(namespec)
         if run is None or not run.health or run.execution_id != execution_from_json(execution):
             raise RPCError(Faults.NOT_RUNNING, namespec)
+
         config = hooks.process.config
         sections = self._supervisord.options.supvisors_checks
         facts = {
@@ -249,6 +253,7 @@ class SupervisorActions:
             "notify": "lost" if hooks.is_adopted else "none",
             "is_adopted": hooks.is_adopted,
         }
+
         if commands:
             facts["directory"] = config.directory or working_directory() or "/"
             facts["environment"] = _environment(hooks)

@@ -63,6 +63,7 @@ class Assembly:
         self._directory = RuntimeDirectory(guard, self._program.uid)
         self._pid_table = PidTable(guard)
         self._probe_file = ProbeFile(guard, lambda: self._pid_table.secret_path)
+
         self.runs = RunControl(
             guard,
             config_hook.BOOT,
@@ -75,6 +76,7 @@ class Assembly:
         self._tap = Tap(
             guard, self.runs, self._admit_spawn, self._orphans.changed, self._send_newest
         )
+
         why_absent = guard.wrap(
             self._why_absent, "internal error in the Supvisors plugin. Hint: see supervisord's log"
         )
@@ -87,6 +89,7 @@ class Assembly:
             guard.wrap(self._program.status_for_peers, ("runs", "")),
             guard.wrap(self._ended_runs, []),
         )
+
         self._heartbeat_s = 0.0
         self._spawning: Subprocess | None = None
         self._supervisord: Supervisor  # set by `attach`
@@ -130,18 +133,21 @@ class Assembly:
         self._guard.wrap(self._register_servers, None)()
         self._guard.wrap(self._forward_log_reopening, None)()
         self._guard.wrap(self._hook_fork_and_reap, None)()
+
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._has_stopped_group)
         self._update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
         self._actions = SupervisorActions(
             supervisord, wakeups.soon, self._configure_probes, self._update, self.runs
         )
+
         self._guard.wrap(self.runs.begin, None)(supervisord, wakeups)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._guard.wrap(self._inherit_probe_endpoint, None)()
         self._tap.begin(wakeups)
         wakeups.soon()  # Otherwise the first poll delays all starts by a second.
         self._guard.wrap(self._orphans.watch, None)(socket_map, self._probe_port.poll)
+
         listener = TapListener(
             self._guard,
             config_hook.PATHS.directory,
@@ -326,6 +332,7 @@ class Assembly:
             done = self._guard.wrap(self._actions.perform, None)(line)
             commands.send(done or failed(line))
             return
+
         match line.get("type"):
             case "beat":
                 self._heartbeat_s = monotonic_ns() / 1e9

@@ -85,6 +85,7 @@ class Guard:
         self.failures[where] = count
         if count > self.TRACEBACKS_LOGGED:
             return
+
         last = (
             "; further errors at this place are counted but not logged"
             if count == self.TRACEBACKS_LOGGED
@@ -96,6 +97,7 @@ class Guard:
         )
         # Indent the traceback, so that none of its lines looks like a separate log entry.
         text = printable_lines(text.rstrip()).replace("\n", "\n  ")
+
         if self._logger is None:
             self._buffered.append(text)
         else:

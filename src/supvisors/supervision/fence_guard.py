@@ -114,6 +114,7 @@ class _Programs:
             self._stop_signals.pop(group_id, None)
             for end in self._pipes.pop(group_id):
                 os.close(end)
+
         count = len(self._pipes)
         # Known members are kept, because their parent may have exited.
         pending = [pid for pid in self._members if _group_of(pid) in self._pipes]
@@ -215,6 +216,7 @@ class _Guard:
             kill_s = self._time_s(KILL_FACTOR) - _LAST_SCAN_S
             due_s = kill_s if self._is_stopping else self._time_s(STOP_FACTOR)
             timeout_s = max(0, min(due_s, scan_s) - now_s())
+
             if ready := select.select([self._plugin, self._agent], [], [], timeout_s)[0]:
                 self._receive(ready[0])
             elif now_s() < due_s:

@@ -145,10 +145,12 @@ class ProbeClient(ReadDispatcher):
             if error.errno not in RETRY_ERRNOS:
                 self.close()
             return
+
         self._in += data
         *lines, self._in = self._in.split(b"\n")
         if not data or len(self._in) > LINE_BYTES_MAX:
             self.close()
+
         for line in lines:
             if not self.closed:
                 self._handle_request(line)
@@ -160,6 +162,7 @@ class ProbeClient(ReadDispatcher):
         if not hmac.compare_digest(given, expected):
             self.close()
             return
+
         self._sequence += 1
         if self.challenge:
             self.nonce = nonce
@@ -309,6 +312,7 @@ class ProbePort(ReadDispatcher):
     def _listen(self) -> None:
         if self._sock is not None or self._socket_map is None or not self.secret:
             return
+
         try:
             self._sock = listening(self._host, self._port)
         except OSError as error:
@@ -320,6 +324,7 @@ class ProbePort(ReadDispatcher):
                 self.reporter.log("warn", f"{problem}; retrying every 5 s")
             self.problem = problem
             return
+
         self.problem = ""
         self._socket_map[self._sock.fileno()] = self
 
@@ -339,11 +344,13 @@ class ProbePort(ReadDispatcher):
             # The socket stays readable, so stop polling it until the next call of `poll`.
             self._is_full = error.errno in FULL_ERRNOS
             return
+
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_S // 3)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+
         client = ProbeClient(self, sock)
         self._clients.append(client)
         assert self._socket_map is not None, "the port is open only while it has a socket map"

@@ -179,12 +179,15 @@ class PidTableFile:
         self.close()
         if not self.path:
             raise FileNotFoundError(errno.ENOENT, "the PID table has no directory")
+
         temporary = f"{self.path}.new"
         with contextlib.suppress(FileNotFoundError):
             os.unlink(temporary)
+
         own_pid = os.getpid()
         writer = {"v": VERSION, "boot": boot_id(), "pid": own_pid, "started": start_time(own_pid)}
         lines = [writer, *map(asdict, self._running.values())]
+
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
         # World-readable, because the agent may run as another user. `ps` shows the same data.
         fd = os.open(temporary, flags, 0o644)
@@ -195,6 +198,7 @@ class PidTableFile:
         except OSError:
             os.close(fd)
             raise
+
         self._fd = fd
         self._stale_lines = 0
 
@@ -233,6 +237,7 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
     writer = lines[0]
     changes = lines[1:]
+
     if writer.get("v") != VERSION:
         raise ValueError(f"unsupported file version, expected {VERSION}")
     if dead_pid is not None:
@@ -240,6 +245,7 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
             raise PidTableReplacedError
     elif writer.get("boot") != boot_id() or start_time(writer["pid"]) == writer["started"]:
         return ()
+
     running: dict[int, PidEntry] = {}
     for change in changes:
         if "ended" in change:
@@ -249,6 +255,7 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
             change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
             change["cause"] = cause_from_json(change["cause"])
             running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
+
     # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
     entries = sorted(running.values(), key=lambda entry: not entry.is_tied)
     return tuple(entry for entry in entries if entry.is_running())

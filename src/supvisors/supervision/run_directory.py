@@ -66,17 +66,20 @@ def claim(directory: str, uid: int) -> str:
     """
     if (found := _find(directory, uid)) is not None:
         return found
+
     umask = os.umask(0o022)  # supervisord's own could keep the agent's user out
     try:
         os.makedirs(os.path.dirname(directory), 0o755, exist_ok=True)
     finally:
         os.umask(umask)
+
     try:
         with _user_directory(directory, uid):
             return directory
     except OSError:
         if not os.path.lexists(directory):
             raise
+
     # The suffix is short because a socket's path is limited to 107 bytes.
     substitute = f"{directory}~{secrets.token_urlsafe(4)[:5]}"
     with _user_directory(substitute, uid):

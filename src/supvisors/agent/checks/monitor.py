@@ -149,10 +149,12 @@ class Monitor:
         self.warnings: dict[str, Notice] = {}
         self._host = host
         self._namespec = namespec
+
         limits = {"memory_limit": MEMORY_FAILURES} if rule.memory_limit_bytes else {}
         if (liveness := rule.liveness) is not None:
             limits["liveness"] = 1 if liveness.kind is CheckKind.WATCHDOG else liveness.failures
         self._counts = FailureCounts(limits)
+
         self._has_facts = False
         self._is_triggered = asyncio.Event()
         self._is_late = False
@@ -163,6 +165,7 @@ class Monitor:
         self._root_problems: dict[object, asyncio.Future[str | Exception]] = {}
         #: By channel, the offset and file ID to read next, and the end of the text before them.
         self._log_positions: dict[str, tuple[int, int, str]] = {}
+
         self._tasks = {"begin": start_task(self._begin())}
 
     def update(self, run: Run) -> None:
@@ -220,6 +223,7 @@ class Monitor:
         checks = filter(None, (self.rule.readiness, self.rule.liveness))
         commands = [check.target for check in checks if check.kind is CheckKind.EXEC]
         done = await self._request("execution", execution=self.run.execution_id, commands=commands)
+
         if not done.fault:
             # msgspec's own parser rejects an environment that is not valid UTF-8.
             self._facts = msgspec.convert(json.loads(done.result), ExecutionFacts)
@@ -267,9 +271,11 @@ class Monitor:
             except AttemptError as error:
                 failure = error.notice.title
                 hint = error.notice.hint
+
             if not failure:
                 await self._report(CheckOutcome.PASSED)
                 return
+
             self._readiness_failure = failure, hint
             self._readiness_tried_s = began_s
             await self._report_not_ready(check)
@@ -310,26 +316,31 @@ class Monitor:
         check = self.rule.liveness
         if check is None:
             return
+
         while check.kind is CheckKind.WATCHDOG:
             await self._check_watchdog(check)
             self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
             if self._facts.notify != "open":
                 return
             await asyncio.sleep(RETRY_S)  # supervisord, which receives the pings, may resume
+
         delay_s = first_delay_s(self._namespec, check.period_s)
         while True:
             await asyncio.sleep(aligned_delay_s(now_s(), delay_s))
             delay_s = check.period_s
+
             began_s = now_s()
             try:
                 failure = await self._attempt("liveness", check)
             except AttemptError:
                 self._counts.skip("liveness")
                 continue
+
             if failure:
                 delay_s -= now_s() - began_s
                 await self._refresh_notifications()
             self._has_been_live |= not failure
+
             if failure and began_s < self._allowance_end_s(check):
                 self._counts.skip("liveness")
             else:
@@ -353,18 +364,21 @@ class Monitor:
             began_s = now_s()
             if not await self._refresh_facts() or self._facts.notify == "none":
                 return
+
             facts = self._facts
             if facts.notify == "lost":
                 self._set_warning(
                     "liveness", None if facts.is_adopted else AttemptError(*_SOCKET_LOST)
                 )
                 return
+
             if self._host.has_unmet_requires(self._namespec):
                 since_s = began_s
             self._has_been_live |= facts.pinged_s > 0
             allowed_s = (facts.watchdog_s or math.inf) + WATCHDOG_GRACE_S
             due_s = max(facts.pinged_s, since_s, self._resumed_s()) + allowed_s
             due_s = max(due_s, self._allowance_end_s(check))
+
             if facts.is_triggered:
                 await self._count("liveness", "liveness watchdog failed: WATCHDOG=trigger", began_s)
             elif began_s > due_s:
@@ -372,6 +386,7 @@ class Monitor:
                 await self._count("liveness", reason, began_s)
             elif began_s <= facts.pinged_s + allowed_s:
                 await self._count("liveness", "", began_s)
+
             has_failed = facts.is_triggered or began_s > due_s
             # The first ping ends the allowance, but does not wake this task.
             delay_s = RETRY_S if has_failed else min(due_s - now_s(), allowed_s)
@@ -444,6 +459,7 @@ class Monitor:
         """
         if check.kind in (CheckKind.EXEC, CheckKind.NOTIFY):
             await self._refresh_facts()
+
         output = bytearray()
         group = self._namespec.partition(":")[0]
         try:
@@ -458,6 +474,7 @@ class Monitor:
         except AttemptError as error:
             self._set_warning(element, error)
             raise
+
         self._set_warning(element, None)
         if check.kind is CheckKind.EXEC and failure != self._command_results.get(element):
             self._command_results[element] = failure
@@ -474,6 +491,7 @@ class Monitor:
         facts = self._facts
         if check.kind in (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC) and not has_spare_files():
             raise AttemptError(*_NO_SPARE_FILES)
+
         match check.kind:
             case CheckKind.TCP:
                 return await probe_tcp(self._target(check))
@@ -483,6 +501,7 @@ class Monitor:
                 return await self._search_logs(check.target)
             case CheckKind.EXEC:
                 return await self._run_command(check.target, output)
+
         if facts.is_ready:  # the plugin has received it before the rule
             return ""
         if facts.notify == "lost":
@@ -496,11 +515,13 @@ class Monitor:
         argv, problem = facts.commands[name]
         if argv and facts.uid == os.geteuid() == 0 and name not in facts.root_commands:
             await self._confirm_root(name, argv)
+
         variables = facts.environment | {
             "SUPVISORS_PROCESS": self._namespec,
             "SUPVISORS_PROCESS_NUM": str(facts.process_num),
             "SUPVISORS_PID": str(facts.pid),
         }
+
         try:
             if argv:
                 return await probe_command(argv, variables, facts.directory, facts.uid, output)
@@ -522,6 +543,7 @@ class Monitor:
                     argv, facts.directory, path, has_other_users=facts.has_other_users
                 )
             )
+
         why = await asyncio.shield(self._root_problems[key])
         if isinstance(why, Exception):
             self._root_problems.pop(key, None)
@@ -538,6 +560,7 @@ class Monitor:
         """
         if self._facts.is_adopted:
             raise AttemptError(*_OUTPUT_LOST)
+
         pending = list(self._log_positions)
         problems = {} if "stdout" in pending else {"stdout": AttemptError(*_NO_LOG)}
         while pending:
@@ -548,6 +571,7 @@ class Monitor:
             if done.fault:
                 problems[channel] = AttemptError(f"{channel} cannot be read: {done.text}")
                 continue
+
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
             searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
             if text in searched:
@@ -556,6 +580,7 @@ class Monitor:
             self._log_positions[channel] = offset, file_id, kept
             if has_more:
                 pending.append(channel)
+
         problem = problems.get("stdout") or problems.get("stderr")
         main_channel = min(self._log_positions, key=("stdout", "stderr").index, default="stdout")
         if main_channel in problems:

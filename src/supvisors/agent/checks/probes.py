@@ -93,6 +93,7 @@ async def probe_http(target: str, headers: Sequence[tuple[str, str]] = ()) -> st
     server = urlsplit(target)
     fields = {"Host": server.netloc, "User-Agent": "supvisors", "Accept": "*/*"}
     fields |= {name.title(): value for name, value in (("Connection", "close"), *headers)}
+
     url = server
     try:
         for _ in range(REDIRECTS_MAX + 1):
@@ -186,6 +187,7 @@ async def _connect(host: str, port: str) -> socket.socket:
             return await _connect_to(address, int(port))
         except OSError as error:
             errors.append(error)
+
     for failure in errors:
         if failure.errno not in _LOCAL_ERRNOS:
             raise failure
@@ -206,6 +208,7 @@ async def _connect_to(address: str, port: int) -> socket.socket:
             await asyncio.get_running_loop().sock_connect(sock, (address, port))
         elif code:
             raise OSError(code, os.strerror(code))
+
         # If nothing listens, the kernel may choose the same local port and connect it to itself.
         if sock.getsockname()[:2] == (address, port):
             raise ConnectionRefusedError(errno.ECONNREFUSED, "connected to itself")
@@ -271,6 +274,7 @@ async def probe_command(
         if isinstance(error, OSError) and error.filename == directory:
             why = f"the program's directory: {why}"
         raise AttemptError(f"cannot execute the command ({why})") from error
+
     assert child.stdout is not None
     reader = _OutputReader(child.stdout.fileno(), output)
     try:
@@ -282,6 +286,7 @@ async def probe_command(
             await _kill_session(child.pid)
         finally:
             _reap(child)
+
     if ended.si_code != os.CLD_EXITED:
         return f"killed by signal {ended.si_status}"
     return f"exit code {ended.si_status}" if ended.si_status else ""
@@ -416,8 +421,10 @@ class MemoryProbe:
                 "the process is not visible in /proc",
                 "let the agent's user bypass the option hidepid",
             )
+
         if sum(each.resident_bytes for each in family) <= limit_bytes:
             return ""  # the exact size, which is costly to measure, can only be lower
+
         memory, cost_s = _unless_error(await in_thread(lambda: _measure(family)))
         if memory.least_bytes > limit_bytes:
             return f"of {limit_bytes // _MB} MB exceeded: {memory.least_bytes // _MB} MB"

@@ -90,6 +90,7 @@ class HealthChecks:
     def _update_monitor(self, namespec: str) -> None:
         run = self._core.local_run(namespec) if namespec in self._checked else None
         monitor = self._monitors.pop(namespec, None)
+
         if run is not None and run.health:
             group, _, name = namespec.partition(":")
             rule = self._core.rules.process(group, name)
@@ -102,6 +103,7 @@ class HealthChecks:
                 monitor.update(run)
                 return
             self._monitors[namespec] = Monitor(self._host, namespec, rule, run)
+
         if monitor is not None:
             monitor.close()
 

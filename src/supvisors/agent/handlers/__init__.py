@@ -79,6 +79,7 @@ def find_handlers(names: Iterable[str]) -> dict[str, Callable[..., object]]:
         importlib.import_module(each.name)
         for each in pkgutil.iter_modules(__path__, f"{__name__}.")
     ]
+
     handlers = {}
     for name in names:
         candidates = ((module, getattr(module, name, None)) for module in modules)

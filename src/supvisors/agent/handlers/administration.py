@@ -118,8 +118,9 @@ def absent(context: CommandContext, name: str) -> Immediate[bool]:
         raise CommandRejectedError(
             "FAILED", f"{name} is {state.name}: only a host that is down can be marked as absent"
         )
+
     known = {absence.address: absence for absence in view.absences if absence.absent}
-    # an operator may replace the host's own leave notice
+    # An operator may replace the host's own leave notice.
     if name in known and known[name].by != name:
         raise CommandRejectedError(
             "FAILED",
@@ -136,6 +137,7 @@ def recover_quorum(context: CommandContext) -> Immediate[bool]:
     view = context.view
     if view.needs_recovery:
         return Immediate(RecoverQuorum(), _done)
+
     if view.master == view.local:
         cause = "it is the master, and no recovery is needed"
         fix = "run 'supvisors status' to check the other hosts"
@@ -150,6 +152,7 @@ def recover_quorum(context: CommandContext) -> Immediate[bool]:
             "waiting for the lease in NATS mode"
         )
         fix = "run 'supvisors status' to see why there is no master"
+
     raise CommandRejectedError(
         "FAILED", f"{view.local} cannot recover the quorum, because {cause}. Hint: {fix}"
     )

@@ -24,6 +24,7 @@ def get_availability(context: CommandContext, name: str) -> results.Availability
             f"this host has no record of an application named '{name}'. Hint: check the name with "
             "'supvisors status', and ask a host that runs the HTTP server",
         )
+
     total = Durations(*map(sum, zip(*periods.values(), strict=True)))
     body: results.AvailabilityBody = {
         "application_name": name,
@@ -33,6 +34,7 @@ def get_availability(context: CommandContext, name: str) -> results.Availability
             for start_ms, durations in periods.items()
         ],
     }
+
     if wanted_ms := sum(total) - total.stopped_ms:
         # Rounded down, so that only an application that was never Down has 100 %.
         body["percent"] = 10_000 * (wanted_ms - total.down_ms) // wanted_ms / 100

@@ -26,6 +26,7 @@ def restore_backup(
     """
     lookup.check_master(context.view)
     backup, plan = _files(context).plan(text, is_forced=force)
+
     is_hosts_only = bool(plan.waiting_for) and not dry_run
     changes = list(plan.host_changes)
     if not is_hosts_only:
@@ -36,6 +37,7 @@ def restore_backup(
         skipped=plan.skipped,
         waiting_for=plan.waiting_for,
     )
+
     if dry_run or not body["changes"]:
         return body
     command = Request("restore", argument=HOSTS_ONLY if is_hosts_only else "", backup=backup)

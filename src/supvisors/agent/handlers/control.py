@@ -90,9 +90,11 @@ def start_any_process(
             "BAD_ARGUMENTS", rejections.bad_pattern(pattern, error)
         ) from None
     _check_start(context)
+
     candidates = list(filter(matches, _names(context.view.processes)))
     _check_role(context, candidates, extra_args)
     keeps = _keeps_args(context, candidates, extra_args)
+
     request = Request(
         "start_any_process",
         strategy=chosen,
@@ -159,12 +161,14 @@ def restart_in_batches(
     if (chosen := _starting_strategy_name(strategy)) == StartingStrategy.LOCAL:
         text = "'rolling' cannot be combined with the strategy LOCAL. Hint: use 'supvisors move'"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text)
+
     running = tuple(name for name in targets if _is_present(context, name))
     if not running:
         raise CommandRejectedError(
             "NOT_RUNNING",
             f"{named} is not running on any host. Hint: start it with 'supvisors start {named}'",
         )
+
     _check_start(context)
     return _request(
         "rolling_restart",
@@ -214,6 +218,7 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
     statuses = _unordered(context, named)
     lookup.check_address(context.addresses, address)
     _check_no_agent(_names(statuses))
+
     (state,) = (each.state for each in context.addresses if each.address_name == address)
     is_reachable = state is AddressState.RUNNING
     if is_reachable:
@@ -221,9 +226,11 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
     if not statuses:
         text = f"{named} is not configured on {address}. Hint: see 'supvisors why {named}'"
         raise CommandRejectedError("FAILED", text)
+
     targets = _names([s for s in statuses if address in s.addresses or _has_replicas(context, s)])
     if targets:
         return _request("stop_process", wait, names=targets, address=address)
+
     if is_reachable:
         raise CommandRejectedError("NOT_RUNNING", f"{named} is not running on {address}")
     text = (
@@ -254,9 +261,11 @@ def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> 
         address = ""  # the master chooses a host for each process
     else:
         lookup.check_address(context.addresses, address)
+
     targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
     if not targets:
         raise CommandRejectedError("FAILED", rejections.not_in_conflict(named))
+
     group = statuses[0].application_name
     is_together = context.rules.application(group).distribution is Distribution.SINGLE_INSTANCE
     if is_together and any(address in each.addresses for each in statuses):
@@ -264,6 +273,7 @@ def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> 
         if not all(address in each.addresses for each in statuses if each.addresses):
             return move_process(context, f"{group}:*", address, wait)
         targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
+
     lookup.check_master(context.view)
     return _request("keep", wait, names=targets, address=address)
 
@@ -315,6 +325,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
     """Stop an application's processes on all hosts, in the stop sequence that its rules define."""
     _check_managed(context, name)
     targets = _names(_processes_of(context, name))
+
     is_planned = any(plan.application == name for plan in context.view.plans)
     is_held = all(
         lookup.desired_state(context.view, "process", each) == "stopped" for each in targets
@@ -325,6 +336,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
             "NOT_RUNNING",
             f"no process of {name} is running or due to start: there is nothing to stop",
         )
+
     if context.view.master is None:  # without a master, stop all at once and ignore stop_sequence
         return _request("stop_process", wait, names=targets)
     lookup.check_master(context.view)
@@ -406,6 +418,7 @@ def _check_args(
     except ValueError as error:
         text = f"the extra arguments are invalid ({error}). Hint: quote them as for a shell"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text) from None
+
     _check_role(context, targets, extra_args)
     if not extra_args:
         return

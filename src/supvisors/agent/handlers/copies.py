@@ -32,6 +32,7 @@ def copies(context: CommandContext) -> dict[str, CopiesBody]:
     """Return, by namespec, how many instances of each process run and should run, and where."""
     offsets_ms = clock_offsets_ms(context)
     expectation = _Expectation(context.view, context.rules)
+
     found: dict[str, CopiesBody] = {}
     for name, group in groupby(context.view.infos, lambda each: each.info.namespec):
         reports = list(group)
@@ -44,6 +45,7 @@ def copies(context: CommandContext) -> dict[str, CopiesBody]:
         expected = expectation.of(reports, {each.address for each in present})
         if expected is not None:
             found[name]["expected"] = expected
+
     if context.view.is_partial:  # the copies on other hosts cannot be counted
         here = (context.view.local,)
         names = (name_of(each) for each in context.view.processes if each.addresses == here)
@@ -60,16 +62,19 @@ def copy_counts(view: ClusterView, rules: RuleBook) -> dict[str, CopyCountsBody]
     """
     if view.is_partial:
         return {}
+
     expectation = _Expectation(view, rules)
     found: dict[str, CopyCountsBody] = {}
     for name, group in groupby(view.infos, lambda each: each.info.namespec):
         reports = list(group)
         present = {e.address: e.info.state for e in reports if e.info.state in PRESENT_STATES}
         running = sum(state is ProcessState.RUNNING for state in present.values())
+
         is_mixed = 0 < running < len(present)
         is_managed = rules.is_managed(reports[0].info.group)
         expected = expectation.of(reports, set(present)) if is_managed else None
         is_usual = running == len(present) and expected == (running or None)
+
         if is_mixed or (is_managed and not is_usual):
             found[name] = {"running": running}
             if expected is not None:

@@ -27,6 +27,7 @@ def why(context: CommandContext, named: str) -> results.WhyBody:
     found = context.why(name)
     if found is None:  # removed since the view was made
         raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
+
     offsets_ms = clock_offsets_ms(context)
     body: results.WhyBody = {
         "namespec": name,
@@ -47,6 +48,7 @@ def why(context: CommandContext, named: str) -> results.WhyBody:
         "restarts": found.restarts,
         "transitions": [_transition(each, offsets_ms) for each in found.transitions],
     }
+
     if found.scale is not None:
         program, count, numprocs = found.scale
         body["scale"] = {"program": program, "count": count, "numprocs": numprocs}
@@ -70,6 +72,7 @@ def _member(
     rule = context.rules.process(application, process)
     if rule.infers_required and (reports := context.infos(namespec)):
         rule = rule.for_kind(reports[0].info.kind)
+
     return {
         "namespec": namespec,
         "start_sequence": rule.start_sequence,

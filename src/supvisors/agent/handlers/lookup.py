@@ -68,11 +68,14 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     members = [status for status in view.processes if status.application_name == group]
     if found := [status for status in members if name in ("*", status.process_name)]:
         return found
+
     if members and ":" not in named:
         return members
+
     infos = (each.info for each in view.infos if each.info.group == group)
     if names := {info.name for info in infos if info.program == name}:
         return [status for status in members if status.process_name in names]
+
     if ":" in named and name != "*":
         raise unknown("process", named, map(name_of, view.processes))
     groups = {status.application_name for status in view.processes}

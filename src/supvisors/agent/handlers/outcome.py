@@ -57,10 +57,12 @@ class Outcome:
                 f"{self._name} is already running{self._on_host}. Hint: to apply 'args', "
                 f"restart it, for example with {command}",
             )
+
         copies = self._copies(context, self._host)
         is_starting = bool(_hosts(copies, _STARTING))
         if self._has_failed(self._not_started(copies, is_changed)) or (self._waits and is_starting):
             return None
+
         if is_changed:
             state = f"started{self._on_host}"
         elif is_starting:
@@ -116,6 +118,7 @@ class Outcome:
                 up.add(info.namespec)
             elif was_starting:
                 failed.append(each)
+
         if failed or is_changed:
             return failed
         return [each for each in copies if each.info.namespec not in up]

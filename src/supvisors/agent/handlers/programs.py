@@ -165,9 +165,11 @@ def _start_request(
     wait: bool,
 ) -> Deferred[bool]:
     _check_exclusive(address=address != "", here=here, strategy=strategy != "")
+
     if address:
         named = _processes(context, name, "address")
         return control.start_on_host(context, named, address, extra_args, wait)
+
     if extra_args:
         name = _processes(context, name, "args")
     if here and _is_direct(context, name):
@@ -176,6 +178,7 @@ def _start_request(
         if not down:
             raise CommandRejectedError("ALREADY_STARTED", f"{name} is already running")
         return Deferred(lambda request: DirectCommand(request, down, extra_args, wait))
+
     strategy = "LOCAL" if here else strategy
     if control.start_order(context, name):
         return control.start_application(context, strategy, name, wait)
@@ -203,6 +206,7 @@ def _restart_request(
     _check_exclusive(
         address=address != "", strategy=strategy != "", rolling=rolling != 0, args=extra_args != ""
     )
+
     if rolling:
         named = lookup.as_namespec(name)
         return control.restart_in_batches(context, named, strategy, rolling, wait, healthy_s)
@@ -212,6 +216,7 @@ def _restart_request(
     if extra_args or not control.is_ordered(context, name):
         named = _processes(context, name, "args")
         return control.restart_process(context, strategy, named, extra_args, wait)
+
     if not control.start_order(context, name):
         raise CommandRejectedError(
             "FAILED",

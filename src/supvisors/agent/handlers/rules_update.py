@@ -56,16 +56,19 @@ def update_rules(context: CommandContext, step: str, text: str) -> RulesBody | D
     if step not in _STEPS:
         problem = f"unknown step '{step[:80]}'. Hint: use one of {', '.join(_STEPS)}"
         raise CommandRejectedError("BAD_ARGUMENTS", problem)
+
     try:
         hosts = msgspec.json.decode(text, type=dict[str, str])
         checked = context.rules_checker.check_sections(step, hosts, _processes(context))
     except (msgspec.DecodeError, ValueError) as error:
         problem = f"invalid text ({error}). Hint: use 'supvisors cluster update'"
         raise CommandRejectedError("BAD_ARGUMENTS", problem) from error
+
     if checked is None:
         return RulesBody(
             source="", digest="", previous_digest="", changes=[], moves=[], warnings=[], hosts={}
         )
+
     if not checked.replaces and len({digest for _, digest in context.view.rules}) > 1:
         if not context.view.is_current:  # the other hosts may be using stored rules
             problem = "this host has not received the rules from a master yet. Hint: try again"
@@ -84,6 +87,7 @@ def _apply(
     kinds = {each.info.namespec: each.info.kind for each in context.view.infos}
     if checked.kinds is not None:
         kinds = dict(checked.kinds)
+
     body = RulesBody(
         source=source,
         digest=checked.record.digest,
@@ -93,6 +97,7 @@ def _apply(
         warnings=[*checked.warnings, *_effects(context, checked.rules, kinds, checked.deleted)],
         hosts={},
     )
+
     if dry_run:
         return body
     return Deferred(

@@ -177,6 +177,7 @@ def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> DryRu
         caveats.append(
             f"the hosts have different rules; this prediction uses the rules of {view.local}"
         )
+
     return {
         "steps": [
             {

@@ -75,16 +75,20 @@ def _directories(proc: str, controller: str) -> dict[PurePosixPath, Path]:
         for controllers, path in re.findall(r"(?m)^\d+:(.*?):(.*)$", _text(f"{proc}/self/cgroup"))
         for each in controllers.split(",")
     }
+
     is_version_1 = controller in memberships
     own = memberships.get(controller if is_version_1 else "")
     if own is None or ".." in own.parts:  # the cgroup is outside of our cgroup namespace
         return {}
+
     mounts = re.findall(
         r"(?m)^\S+ \S+ \S+ (\S+) (\S+) .* - (cgroup2?) \S+ (\S+)$", _text(f"{proc}/self/mountinfo")
     )
+
     found = {}
     for escaped_root, mount_point, kind, options in mounts:
-        if controller in options.split(",") if is_version_1 else kind == "cgroup2":
+        has_controller = controller in options.split(",") if is_version_1 else kind == "cgroup2"
+        if has_controller:
             root = _unescape(escaped_root)
             for name in (own, *own.parents):
                 if name.is_relative_to(root):

@@ -86,6 +86,7 @@ class UsageMeter:
         memory = _optional(_host_memory)
         load = _optional(os.getloadavg)
         cpu_percent = _cpu_percent(before, after, window_s)
+
         sources = {
             "cpu_percent": cpu_percent,
             "memory_used_bytes": memory,
@@ -96,6 +97,7 @@ class UsageMeter:
             "network_received_bytes_per_s": network,
             "network_sent_bytes_per_s": network,
         }
+
         used, total = memory or (0, 0)
         read, written = disk or (0, 0)
         received, sent = network or (0, 0)
@@ -125,6 +127,7 @@ class UsageMeter:
         families = {pid: after.family(pid) for pid in pids.values()}
         used_s = {pid: _cpu_s(families[pid]) - _cpu_s(before.family(pid)) for pid in families}
         self._refresh_sizes(families)
+
         return [
             ProcessStatistics(
                 date_ms=time.time_ns() // 1_000_000,

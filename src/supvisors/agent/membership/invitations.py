@@ -123,6 +123,7 @@ class InvitationService:
                 "create the invitation on another host"
             )
             raise CommandRejectedError("FAILED", text)
+
         own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
         port = own.port + INVITATION_PORT_OFFSET
         try:
@@ -134,11 +135,13 @@ class InvitationService:
                 "FAILED",
                 f"{error}. Hint: stop that process, or create the invitation on another host",
             ) from error
+
         expires_s = int(self._clock_s()) + 60 * minutes
         secret = secrets.token_bytes(SECRET_BYTES)
         self._invitations.append(_OpenInvitation(secret, expires_s, name))
         facts = [("name", name or None), ("minutes", minutes), ("port", port)]
         self._log.write("info", "invitation created", facts)
+
         key = self._port.key
         return Invitation(
             own.name, own.host, port, key, secret, expires_s, self._keys() is not None, name
@@ -221,6 +224,7 @@ class InvitationService:
             invitation.respond = respond
             self._welcome_if_listed(invitation)
             return
+
         if invitation.name not in ("", request.name):
             raise CommandRejectedError(
                 "FAILED",
@@ -236,9 +240,11 @@ class InvitationService:
                 "FAILED",
                 f"the identifier {request.identifier} is already another host's name. Hint: {hint}",
             )
+
         entry = self._make_entry(request.name, request.host, request.port, request.key)
         if not invitation.name:
             self._check_name_is_free(entry)
+
         invitation.entry = entry
         invitation.respond = respond
         add_request = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
@@ -258,6 +264,7 @@ class InvitationService:
         known = keys.peers if keys is not None else {}
         if self._roster_entry(name) or entry.key == known.get(name):
             return
+
         if name in (*settings.directors, *settings.consoles):
             reason = (
                 "it is listed in the 'directors' or 'consoles' option, so a host with that name "
@@ -267,6 +274,7 @@ class InvitationService:
             reason = "another key is already known for it"
         else:
             return
+
         raise CommandRejectedError(
             "FAILED",
             f"the name {name} is reserved, because {reason}. Hint: choose another name with "
@@ -326,6 +334,7 @@ class InvitationService:
             del options["quorum"]
         if settings.conciliation_strategy is None:
             del options["conciliation_strategy"]
+
         if settings.topology is not Topology.MESH:
             options["cluster"] = settings.topology.value
             # The option needs an odd number. The new host learns the whole list when it connects.
@@ -334,6 +343,7 @@ class InvitationService:
                 options["directors"] = ", ".join([settings.local.name, *others[1:]])
             known = (name, *settings.directors)
             roster = tuple(replace(entry, key="") for entry in roster if entry.name in known)
+
         host_keys: dict[str, tuple[str, ...]] = {}
         if (keys := self._keys()) is not None:
             known_keys = {**keys.peers, settings.local.name: keys.public}

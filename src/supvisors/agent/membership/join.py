@@ -109,16 +109,19 @@ class JoinService:
                 "invitations are not used in NATS mode, where every host with a NATS credential "
                 "can join. Hint: see 'supvisors keys nats'"
             )
+
         if settings.directors and local.name not in settings.directors:
             return (
                 f"{local.name} is not a director (a host that can become master). Hint: create the "
                 f"invitation on one of {', '.join(settings.directors)}"
             )
+
         if local.name in settings.removed:
             return (
                 f"{local.name} was removed from the cluster. "
                 "Hint: create the invitation on another host"
             )
+
         if self._keys() is None and leaves_loopback(local):
             return (
                 f"agents need keys to communicate over the network, and {local.host} is not a "
@@ -149,17 +152,18 @@ def checked_entry(settings: Settings, keys: Keys | None, request: RosterEntry) -
             f"{port} is not a valid internal_port. Hint: use a number from 1 to {PORT_MAX}"
         )
     host = _checked_host(request.host)
+
     if keys is not None and not settings.servers:
         return RosterEntry(
             name, 0, host, port, _checked_key(name, request.key, settings.local.name, keys)
         )
+
     if request.key:
-        why = (
-            ("in NATS mode, hosts authenticate with NATS credentials")
-            if settings.servers
-            else "the agents of this cluster do not use keys"
-        )
+        why = "the agents of this cluster do not use keys"
+        if settings.servers:
+            why = "in NATS mode, hosts authenticate with NATS credentials"
         raise _bad_arguments(f"{why}. Hint: add {name} without a key")
+
     non_loopback = [
         e.host for e in (AddressEntry(name, host), settings.local) if leaves_loopback(e)
     ]
@@ -190,6 +194,7 @@ def _checked_key(name: str, text: str, local: str, keys: Keys) -> str:
         f"on {name}, create a key with 'supvisors keys init' and print it with 'supvisors keys "
         "show'"
     )
+
     if not text and name not in known_keys:
         raise _bad_arguments(
             f"this cluster authenticates hosts by key, and no key was given for {name}. "
@@ -199,6 +204,7 @@ def _checked_key(name: str, text: str, local: str, keys: Keys) -> str:
         key = read_key(text or known_keys[name])
     except ValueError as error:
         raise _bad_arguments(f"{error}. Hint: {hint}") from None
+
     owners = [
         other
         for other, other_key in (*known_keys.items(), *keys.pending.items())
@@ -208,6 +214,7 @@ def _checked_key(name: str, text: str, local: str, keys: Keys) -> str:
     others += [
         f"the client {client}" for client, other_key in keys.clients.items() if other_key == key
     ]
+
     if others or key == keys.secret:
         raise _bad_arguments(
             f"this key already belongs to {others[0] if others else local}. Hint: {hint}"

@@ -62,6 +62,7 @@ class EventOutbox:
         self._store = store
         self._recall = recall
         self._mark = mark
+
         marked = mark.read() if mark is not None else None
         known = list(reversed(incarnations().get(address, ())))
         boots = [boot for boot, _ in known]
@@ -69,6 +70,7 @@ class EventOutbox:
         #: by boot ID, oldest first: the number of the last event, and of the last one in the stream
         self._last = dict(known[first:])
         self._stored = dict([marked] if marked is not None else [])
+
         self._recent: deque[tuple[str, PublishedEvent]] = deque(maxlen=RECENT_MAX)
         self._work = asyncio.Event()
         self._error_text = ""
@@ -141,6 +143,7 @@ class EventOutbox:
                 self._clear_error()
                 await self._work.wait()
                 continue
+
             try:
                 if boot not in confirmed_boots:
                     self._mark_stored(boot, _number_of(await self._store.last(self._address, boot)))
@@ -168,11 +171,13 @@ class EventOutbox:
         last = self._last[boot]
         while self._recent and self._recent[0][1].number <= self._stored.get(self._recent[0][0], 0):
             self._recent.popleft()
+
         events: Sequence[PublishedEvent] = [
             event for incarnation, event in self._recent if incarnation == boot
         ]
         if not events or events[0].number != after + 1:
             events = await self._read_journal(boot, after)
+
         for event in events:
             source = self._address, boot, event.number
             _, body = wire.encode(event.body)
@@ -219,6 +224,7 @@ async def read_history(store: EventStore, query: HistoryQuery) -> EventHistory:
     boot = query.boot
     events: list[PublishedEvent] = []
     incarnations: tuple[tuple[str, int], ...] = ()
+
     with contextlib.suppress(StoreError):
         last = await store.last(address, boot)
         if last is not None and (highest := _number_of(last)) > query.after:

@@ -149,10 +149,12 @@ class ProbeConnection(asyncio.Protocol):
             if not hmac.compare_digest(given, expected.encode()):
                 self.abort()
                 return
+
             if not self._challenge:
                 self._challenge = text
                 self.send_probe()
                 continue
+
             try:
                 response = msgspec.json.decode(payload, type=ProbeResponse)
                 check_ended_runs(response.ended)
@@ -161,6 +163,7 @@ class ProbeConnection(asyncio.Protocol):
                 return
             self.is_waiting = False
             self._on_response(response)
+
         if len(self._rest) > LINE_BYTES_MAX:
             self.abort()
 
@@ -261,6 +264,7 @@ class PeerProber:
         """Return a warning if the probe port has been unreachable for too long."""
         if self._target.ask or self._loop.time() < self._unreached_since_s + UNREACHED_S:
             return None  # the core itself warns about a host whose heartbeats are missing
+
         if self._lookup_error and not self._target.ip:
             return Notice(
                 "probe_name_unresolved",
@@ -333,6 +337,7 @@ class PeerProber:
         connection = ProbeConnection(
             self._target.secret, lambda response: self._on_response(response, ip), self._lost
         )
+
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await self._loop.create_connection(lambda: connection, ip, self._probe_port)
@@ -342,6 +347,7 @@ class PeerProber:
             return False
         except OSError:
             return False
+
         if connection.is_lost:
             self._report_silent()
         else:
@@ -380,6 +386,7 @@ class PeerProber:
         self._skips_reported_ip = False
         self._unreached_since_s = math.inf
         self._reloads_until_s = self._loop.time() + RELOAD_S if response.reloads else 0.0
+
         agent = _AGENT_STATES.get(response.agent, "runs")
         why = " ".join(response.why.split())
         self._has_agent = agent == "runs"
@@ -430,6 +437,7 @@ class LivenessMonitor:
         self._tick_s = settings.tick_period_s
         self._problem = ""
         self._resolver = Resolver()
+
         self._peers = {
             entry.name: PeerProber(entry, self._resolver, report)
             for entry in settings.known
@@ -439,6 +447,7 @@ class LivenessMonitor:
         self._holders: dict[str, PeerProber] = {}
         #: A host without peers is never probed, so it needs no probe port.
         self._is_probed = bool(self._peers or settings.servers)
+
         loop = asyncio.get_running_loop()
         self._tasks = [loop.create_task(self._poll_periodically())]
         self._configure_task: asyncio.Task[None] | None = None

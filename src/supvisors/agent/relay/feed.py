@@ -169,6 +169,7 @@ class ClusterFeed:
         snapshot = follower.snapshot
         backlog = follower.backlog
         assert respond is not None, "only a follower that waits is sent a batch"
+
         is_snapshot = bool(snapshot) or follower.incarnations is not None
         if is_snapshot:
             count = min(BATCH_ITEMS, len(snapshot))
@@ -177,6 +178,7 @@ class ClusterFeed:
             items = [backlog.popleft() for _ in range(min(BATCH_ITEMS, len(backlog)))]
         if not snapshot and not backlog and not self._is_partial():
             follower.is_partial = False
+
         summary = self._summary() if follower.wants_summary else None
         alarms = self._alarms()
         batch = Batch(
@@ -189,6 +191,7 @@ class ClusterFeed:
             alarms if alarms is not follower.alarms else None,
             self._cluster_id(),
         )
+
         follower.incarnations = None
         follower.waiting = None
         follower.summary = summary

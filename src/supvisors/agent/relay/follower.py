@@ -112,9 +112,11 @@ class FeedFollower:
         self._on_change = on_change
         self._on_alarms = on_alarms
         self._log = log
+
         # A hash of the member's name spreads the members over the directors.
         first = zlib.crc32(address.encode()) % len(director_names)
         self._preference = [*director_names[first:], *director_names[:first]]
+
         self._loop = asyncio.get_running_loop()
         self._began_s = self._loop.time()
         self._director_seen_s = self._began_s
@@ -202,6 +204,7 @@ class FeedFollower:
             self._last_needed_s = self._loop.time()
             self._director_seen_s = self._last_needed_s
             had_subscribers = False  # new clients replay earlier events themselves
+
             while self._is_needed():
                 source = await self._choose()
                 self.source = source
@@ -210,11 +213,13 @@ class FeedFollower:
                 except (_FeedLostError, ValueError) as why:
                     facts = [("director", source.name or None), ("why", why)]
                     self._log.write("info", "event feed ended", facts)
+
                 had_subscribers = had_subscribers or self.is_ready
                 self.source = None
                 self.is_ready = False
                 self._deprioritize(source)
                 await asyncio.sleep(0 if self._directors() or source is OWN else POLL_S)
+
             self._needed.clear()
             self.summary = None
 
@@ -245,10 +250,12 @@ class FeedFollower:
         for number in itertools.count():
             request = Follow(session, number, self._wants_summary())
             batch = await self._call(source, request, Batch)
+
             if batch.incarnations is not None:
                 await self._catch_up(source, batch.incarnations, catches_up or self.is_ready)
                 self.is_ready = False
                 self._mirror.begin_snapshot(is_partial=batch.is_partial, is_own=source is OWN)
+
             for item in decode(batch.items, list[FeedItem]):
                 self._publish_item(item)
             for output in self._mirror.end_batch(
@@ -258,6 +265,7 @@ class FeedFollower:
             if batch.ends_snapshot:
                 self.is_ready = True
                 catches_up = True
+
             # A position covers all earlier events, so it is omitted while some are still queued.
             self.safe = batch.journal or self.safe
             self.cluster_id = batch.cluster_id or self.cluster_id

@@ -81,6 +81,7 @@ class PartialView:
         self._programs = defaultdict[str, set[StatusKey]](set)
         self._checked = defaultdict[str, set[StatusKey]](set)
         self._ran_on = defaultdict[str, list[StatusKey]](list)
+
         for key, body in known.items():
             if isinstance(body, ProcessStatus):
                 self._programs[body.application_name].add(key)
@@ -101,6 +102,7 @@ class PartialView:
             self._current[key] = body
         else:
             self._current.pop(key, None)
+
         if isinstance(body, ProcessStatus):
             self._programs[body.application_name].add(key)
         elif isinstance(body, HealthStatus):
@@ -117,6 +119,7 @@ class PartialView:
         known = self._known.get(key)
         current = self._current.get(key)
         kind, name, _ = key
+
         if kind == PROCESS:
             assert isinstance(known, ProcessStatus | None)
             assert isinstance(current, ProcessStatus | None)
@@ -151,11 +154,13 @@ class PartialView:
             if current is None or current.addresses or self._covers_all_hosts_of(current):
                 return current
             return replace(current, state=ProcessState.UNKNOWN, expected_exit=True)
+
         running = current.addresses if current is not None else ()
         kept = [host for host in known.addresses if host in running or host not in self._covered]
         if current is None:
             has_gone = known.addresses and not kept
             return None if has_gone else replace(known, addresses=tuple(kept))
+
         last_event_time_s = max(known.last_event_time_s, current.last_event_time_s)
         if set(kept).difference(running):
             return replace(
@@ -190,12 +195,14 @@ class PartialView:
         formula = self._rules().application(name).operational_status
         has_changed = False
         has_unknown = False
+
         health = defaultdict[str, dict[str, HealthState]](dict)
         for key in self._checked[name]:
             status = self.shown(key)
             has_changed |= status != self._known.get(key)
             if isinstance(status, HealthStatus):
                 health[status.process_name][status.address] = status.state
+
         for key in self._programs[name]:
             process = self.shown(key)
             has_changed |= _state_of(process) != _state_of(self._known.get(key))
@@ -205,6 +212,7 @@ class PartialView:
                 has_failed_check = not FAILED_HEALTH.isdisjoint(own.values())
                 progress = Progress(is_spare=self._is_spare(process))
                 tally.add(share_of(process, rule, progress, has_failed_check=has_failed_check), 1)
+
                 is_ready = process.state is ProcessState.RUNNING and any(
                     own.get(host) in (None, HealthState.READY) for host in process.addresses
                 )
@@ -212,6 +220,7 @@ class PartialView:
                 tally.set_operand(formula, process.process_name, is_true)
             else:
                 has_unknown |= process is not None
+
         if not has_changed:
             return self._known.get((APPLICATION, name, ""))
         tally.refresh(name)

@@ -91,6 +91,7 @@ class MemberCommands:
         spec = ROUTED.get(call.method)
         director = self._follower.director()
         is_plain = all(isinstance(param, str | int) for param in call.params)
+
         if spec is None or not is_plain or self._is_local(spec, call):
             self._run_locally(call)
         elif spec.is_mutating and self._is_removed():
@@ -120,11 +121,13 @@ class MemberCommands:
             acts = ROUTED[each.call.method].is_mutating
             waited_s = self._loop.time() - each.sent_s
             is_late = waited_s >= (LIMIT_S + 10 if acts else QUERY_TIMEOUT_S)
+
             if not is_late and each.director.incarnation in reachable:
                 if acts and waited_s >= AWAIT_S:
                     request = as_json(AwaitCommand(key))
                     self._request(each.director.name, request, partial(self._on_response, key))
                 continue
+
             del self._forwarded[key]
             text = f"the command was forwarded to {each.director.name}, which did not respond"
             if acts:
@@ -162,6 +165,7 @@ class MemberCommands:
             call.method, params, call.by, director.sent_ms, key if acts else "", call.role
         )
         request = as_json(command)
+
         if len(request) > REQUEST_BYTES_MAX // 2:
             call.reply(
                 fault="BAD_ARGUMENTS",
@@ -169,6 +173,7 @@ class MemberCommands:
                 "director host (one that is listed in the 'directors' option)",
             )
             return
+
         self._forwarded[key] = _Forwarded(call, director, self._loop.time())
         self._request(director.name, request, partial(self._on_response, key))
 

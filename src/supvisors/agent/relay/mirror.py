@@ -152,20 +152,24 @@ class ClusterMirror:
         if source is not None:
             event = Publish(item.event, source, item.facts) if item.event else EventsBegin(*source)
             return [event] if self._state.apply(event) else []
+
         if body is None or item.event is not None:
             return []
         output = (
             PublishRemoval(body) if item.removed else Publish(body, None, item.facts, item.gone)
         )
+
         if self._partial is None and not self._is_in_snapshot:
             self._state.apply(output)
             return [output]
+
         self._feed.apply(output)
         if self._partial is None:
             return []
         keys = self._partial.apply(body, exists=not (item.removed or item.gone))
         if self._is_in_snapshot:
             return []
+
         # An application is computed from all its processes, so this is done once for a batch.
         self._changed_applications.update(
             (APPLICATION, name, "")
@@ -178,15 +182,18 @@ class ClusterMirror:
         """Finish a batch of updates from a director, and return the statuses still to publish."""
         if self._is_in_snapshot and not ends_snapshot:
             return []
+
         keys = self._changed_applications
         self._changed_applications = set()
         if self._partial is not None and not is_partial:
             self._partial = None
         elif not self._is_in_snapshot:
             return self._publish(sorted(keys))
+
         self._is_in_snapshot = False
         if self._partial is not None:
             return self._publish(sorted({*self._partial.all_keys(), *self._state.statuses}))
+
         outputs = self._publish(sorted({*self._feed.statuses, *self._state.statuses}))
         self._known = None
         self._feed = PublishedState()

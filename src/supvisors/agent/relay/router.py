@@ -76,6 +76,7 @@ class RelayRouter(Router):
         self._core = core
         self._peers = peers
         self._address = settings.local.name
+
         self._relay = RelayService(
             self._address,
             settings.consoles,
@@ -90,20 +91,24 @@ class RelayRouter(Router):
             alarms=lambda: alarms.raised if alarms.is_current else None,
             cluster_id=lambda: core.cluster_id,
         )
+
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
         self._outbox: EventOutbox | None = None
         #: a heartbeat of this agent has been sent to a NATS server
         self._has_claimed_name = False
         self._stream_mark: PositionFile | None = None
+
         self._known_saver = BackgroundSaver(settings.state_dir, LAST_KNOWN, log)
         saved = self._known_saver.load() if settings.is_member else ()
         self._has_saved_known = bool(saved)
         self._mirror = ClusterMirror(self._address, lambda: core.rules, saved[0] if saved else None)
+
         if settings.is_member:
             self._follower = self._make_follower(control_socket, alarms, log)
             events.relay_from(self._follower)
             self._member = self._make_member_commands(self._follower)
+
         if store is not None:
             if settings.state_dir is not None:
                 path = os.path.join(settings.state_dir, STREAM_MARK)
@@ -272,12 +277,14 @@ class RelayRouter(Router):
         """Return a warning if this member has no usable director, so its status may be outdated."""
         if not self._is_alone() or self._core.is_removed:  # the core warns of that
             return ()
+
         names = ", ".join(self._core.director_names)
         cause = f"this host cannot reach any director ({names})"
         fix = "check the directors (the hosts that can become master) and the network"
         if self._core.directors():
             cause = "the directors that this host can reach are still starting"
             fix = "try again in a few seconds"
+
         return (
             Notice(
                 "no_director",

@@ -142,6 +142,7 @@ class RelayService:
         self._write_log = write_log
         self._standing = standing
         self._command_age_max_ms = COMMAND_AGE_TICKS * tick_s * 1000 + COMMAND_AGE_MARGIN_MS
+
         journaled = events.journal_incarnations.items()
         self._feed = ClusterFeed(
             lambda: events.own_position,
@@ -151,6 +152,7 @@ class RelayService:
             alarms,
             cluster_id,
         )
+
         self._feeds = Throttle(FEED_SHARE)
         self._queries = Throttle()
         self._commands = Throttle()
@@ -176,8 +178,10 @@ class RelayService:
                     LogEntry("cannot decode a request from another host", facts, "warn")
                 )
             return
+
         if self._reject_if_excluded(member, request, respond):
             return
+
         if isinstance(request, Follow) and self._feed.knows(member, request):
             self._feed.follow(member, request, respond)
         elif not isinstance(request, AwaitCommand):
@@ -252,6 +256,7 @@ class RelayService:
         spec = ROUTED.get(request.method)
         reply = partial(_reply, respond)
         is_admitted = self._standing(member) is Standing.ADMITTED
+
         if spec is None or spec.routing is Routing.LOCAL:
             text = (
                 f"{self._address} does not accept '{request.method}' from hosts that cannot become "

@@ -126,6 +126,7 @@ class CommandRunner:
         if isinstance(result, handlers.Immediate | handlers.Deferred):
             send = partial(self._reply, call.send, self._records.save_counts())
             call = replace(call, send=send)
+
         match result:
             case handlers.Immediate():
                 self._handle_input(result.input_)

@@ -236,6 +236,7 @@ class ControlSocket:
     def _execute(self, writer: asyncio.StreamWriter, call: ControlRequest) -> None:
         request = secrets.token_hex(5)
         reply = partial(_reply, writer, call.id, f"{self._address}#{request}")
+
         if call.until_s is not None and time.monotonic() > call.until_s:
             reply(
                 fault=control_socket.UNAVAILABLE,

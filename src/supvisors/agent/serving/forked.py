@@ -56,6 +56,7 @@ class ForkedWorker:
                 "Hint: try again later"
             )
             raise CommandRejectedError(UNAVAILABLE, text)
+
         self._waiting_counts[caller] += 1
         caller_lock = self._caller_locks.setdefault(caller, asyncio.Lock())
         try:
@@ -74,6 +75,7 @@ class ForkedWorker:
             self._waiting_counts[caller] -= 1
             if not self._waiting_counts[caller]:
                 del self._waiting_counts[caller], self._caller_locks[caller]
+
         if rejection:
             raise CommandRejectedError(*rejection)
         return result
@@ -110,6 +112,7 @@ def _run_child(work: Callable[[], object], result_socket: socket.socket) -> NoRe
             if fd >= _FIRST_OWN_FD and fd != result_socket.fileno():
                 os.closerange(fd, fd + 1)  # unlike close(), this ignores the closed fd of listdir()
         os.nice(NICENESS)
+
         try:
             outcome = json.dumps([None, work()])
         except CommandRejectedError as error:

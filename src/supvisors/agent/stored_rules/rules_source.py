@@ -175,10 +175,12 @@ class RulesSource:
         sections = self.sections.after(step, written, has_all_directors={*directors} <= {*written})
         if sections == self.sections:
             return None
+
         changed = {n: s[0].kinds for n, s in self.sections.differing(sections.groups).items() if s}
         active = self._active()
         files = {active.file: active.text} if active.text else NO_XML
         checked = self._check(files, sections, {**processes, **{n: [*changed[n]] for n in changed}})
+
         return replace(
             checked,
             record=replace(checked.record, applied_ns=self.stored.applied_ns),
@@ -212,9 +214,11 @@ class RulesSource:
         except ConfigError as error:
             problem = f"the rules were not changed, because they are invalid: {error}"
             raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
+
         if sections.groups and len(rules.text) + len(msgspec.json.encode(sections)) > BYTES_MAX:
             problem = f"the rules are larger than {BYTES_MAX} bytes. Hint: use patterns in XML"
             raise CommandRejectedError("INCORRECT_PARAMETERS", problem)
+
         data = base64.b64encode(zlib.compress(rules.text)).decode()
         name = rules.file[-FILE_NAME_LENGTH_MAX:]
         record = RulesRecord(0, data, rules.digest, name, time.time_ns(), sections.encode())
@@ -238,11 +242,13 @@ class RulesSource:
                 "Hint: run 'supvisors rules apply FILE'"
             )
             raise CommandRejectedError("FAILED", problem)
+
         try:
             files, changed_ns = await read_in_thread(lambda: _read_local_files(settings))
         except (ConfigError, OSError) as error:
             problem = f"the rules were not changed, because {host} cannot read them: {error}"
             raise CommandRejectedError("FAILED", problem) from error
+
         checked = self._check(files, self.sections, processes)
         if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
             problem = (
@@ -278,6 +284,7 @@ class RulesSource:
         stored = self.stored
         if self._worker is None or not stored.timestamp:
             return
+
         self._worker.refresh(self._read_edited_files)
         file = " ".join(self._edited_paths)
         # The stored digest can be from a release with other defaults.

@@ -60,11 +60,13 @@ class HostMaintenance:
                     _check(self._hello.conf, self._hello.classic.directory)
                 )
             return await self._check
+
         if self._hello.plugin.startswith("2."):
             return _failed(
                 f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}. Hint: "
                 "restart that supervisord, or run 'supervisorctl update' on that host"
             )
+
         digest, _, step = argument.partition(" ")
         done = await (do(action, digest=digest, step=step) if action == "update" else do(action))
         if done.fault or action != "reread":
@@ -76,6 +78,7 @@ class HostMaintenance:
         old = self._hello.options
         new = read["options"]
         options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
+
         notes = [
             f"the group {name} is skipped because it contains the Supvisors agent. Hint: run "
             f"'supervisorctl update {name}' on that host"
@@ -86,10 +89,12 @@ class HostMaintenance:
             notes.append(
                 f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
+
         for option, header in read.get("option_names", {}).items():
             if intended := intended_name(option, RULE_OPTIONS):
                 hint = f"if you meant {intended}, correct the spelling"
                 notes.append(f"warning: [{header}] {option} is unknown and ignored. Hint: {hint}")
+
         rules = "" if self._is_member else read["rules"]  # they would be ignored
         return msgspec.convert({**read, "notes": notes, "rules": rules}, RereadBody)
 
@@ -142,6 +147,7 @@ async def _check(conf: str, directory: str) -> DoneFrame:
         )
     except (OSError, RuntimeError) as error:  # asyncio may need a thread for the child
         return _failed(f"the configuration check could not be started ({error}). Hint: {hint}")
+
     try:
         report = json.loads(out)
         findings = [_finding(each) for each in report["findings"]]

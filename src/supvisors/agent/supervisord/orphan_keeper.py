@@ -139,11 +139,13 @@ class OrphanKeeper:
         self._seq = snapshot.tap_seq
         self._number = snapshot.tap_number
         self._infos = {info.namespec: info for info in snapshot.processes}
+
         self._runs = RunTracker(snapshot.tap_boot, time.time_ns)
         self._runs.instruct(instructions or Instructions())
         self._runs.restore(snapshot.reports)
         if snapshot.leaving is not None:
             self._runs.leave(snapshot.leaving)
+
         #: The process groups that have outlived their leader, or have been killed with it.
         self._groups: dict[str, ProcessGroup] = {}
         self._handle_input = handle_input
@@ -166,6 +168,7 @@ class OrphanKeeper:
             self.close()
             self._on_finished(False)
             return
+
         left = {entry.namespec: entry for entry in found if not entry.is_tied}
         self._orphans = dict(left)
         for name, info in list(self._infos.items()):
@@ -173,12 +176,15 @@ class OrphanKeeper:
                 self._report_exit(info)
         for name, entry in left.items():
             self._adopt(name, entry)
+
         for report in self._runs.programs.reports():
             if report.namespec not in left:
                 self._runs.gave_up(report.namespec)
                 self._runs.gone(report.namespec)
+
         self._fence()
         self._publish_reports()
+
         # Report this last, so that its receivers already know which programs are running.
         self._handle_input(SupervisordDied())
         self._log.write(
@@ -199,11 +205,13 @@ class OrphanKeeper:
                 family.add_descendants(tree)
             entry = replace(self._orphans[name], descendants=family.descendants)
             self._orphans[name] = entry
+
             try:
                 entry.stop()
             except OSError as error:
                 facts = [("process", name), ("pid", entry.pid), ("why", error)]
                 self._log.write("critical", "cannot stop a self-fenced program", facts)
+
             self._report_state(name, ProcessState.STOPPING, entry.pid, cause=BY_SELF_FENCE)
             self._kill_after_timeout(entry)
 
@@ -240,17 +248,20 @@ class OrphanKeeper:
         command = arguments.get("run")
         if command is not None:
             self._runs.cancel(name, command)
+
         if action == "check":
             result = arguments["execution"], arguments["outcome"], arguments["reason"]
             self._runs.health.record_check(name, *result)
         if action in ("cancel", "check"):
             return DoneFrame(0)
+
         if action != "stop":
             text = (
                 f"the supervisord on {self._address} is dead. "
                 f"Hint: start it again, then repeat '{action}'"
             )
             return DoneFrame(0, "FAILED", text)
+
         entry = self._orphans.get(name)
         if command is not None and (entry is None or not self._runs.is_last_run(name, command)):
             return DoneFrame(0)
@@ -258,6 +269,7 @@ class OrphanKeeper:
             return DoneFrame(0, "NOT_RUNNING", f"{name} is not running on {self._address}")
         if self._infos[name].state is ProcessState.STOPPING:
             return DoneFrame(0)
+
         try:
             entry.stop()
         except OSError as error:
@@ -266,6 +278,7 @@ class OrphanKeeper:
                 f"({error.strerror}). Hint: run 'kill {entry.pid}' on that host"
             )
             return DoneFrame(0, "FAILED", text)
+
         self._runs.stop_by_command(name, command)
         self._report_state(name, ProcessState.STOPPING, entry.pid, cause=arguments.get("cause"))
         self._kill_after_timeout(entry)
@@ -282,6 +295,7 @@ class OrphanKeeper:
         self._runs.running(name)
         if entry.is_stopping_unhealthy:
             self._runs.gave_up(name)  # nothing can complete its restart, and no operator stopped it
+
         if info is not None and info.state is ProcessState.STOPPING:
             self._runs.stop_locally(name)
             self._kill_after_timeout(entry)
@@ -292,6 +306,7 @@ class OrphanKeeper:
         elif info is None or info.state is not ProcessState.RUNNING:
             cause = entry.cause if entry.cause.text else None
             self._report_state(name, ProcessState.RUNNING, entry.pid, cause=cause)
+
         # Some kernels and Python builds have no pidfd. The process is then polled every second.
         with contextlib.suppress(OSError, AttributeError):
             fd = os.pidfd_open(entry.pid)
@@ -320,6 +335,7 @@ class OrphanKeeper:
         """Report the processes that have exited, and finish when none is left."""
         if self._is_closed:
             return
+
         for name, entry in list(self._orphans.items()):
             if start_time(entry.pid) == entry.started:
                 continue
@@ -330,6 +346,7 @@ class OrphanKeeper:
             if not has_members and not entry.is_running():
                 del self._orphans[name]
                 self._report_exit(self._infos[name])
+
         if not self._orphans:
             self.close()
             self._on_finished(True)
@@ -398,6 +415,7 @@ class OrphanKeeper:
         self._number += 1
         if expected is None:
             expected = state is not ProcessState.EXITED
+
         change = ProcessChanged(
             self._address,
             self._boot,
@@ -414,6 +432,7 @@ class OrphanKeeper:
             number=self._number,
             report=self._runs.programs.take_change(name),
         )
+
         self._infos[namespec(group, process)] = ProcessInfo(
             group,
             process,

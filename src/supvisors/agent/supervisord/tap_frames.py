@@ -315,6 +315,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
     groups: dict[str, dict[str, ProcessInfo]] = {}
     for info in processes:
         groups.setdefault(info.group, {})[info.name] = info
+
     for record in reversed(records):
         match record:
             case EventFrame():
@@ -328,6 +329,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
                     groups.setdefault(info.group, {})[info.name] = info
             case StoppingFrame() | ReportsFrame():
                 pass
+
     return [info for group in groups.values() for info in group.values()]
 
 

@@ -180,12 +180,14 @@ class TapLink:
                 f"no response from supervisord at {self._path} ({error!r}). Hint: if you have "
                 "installed another version of Supvisors, restart supervisord"
             ) from error
+
         if hello.v != TAP_VERSION:
             self._disconnect()
             raise TapError(
                 f"the plugin in supervisord uses protocol version {hello.v}, but this agent uses "
                 f"{TAP_VERSION}. Hint: restart supervisord to complete the upgrade"
             )
+
         self._boot = hello.boot
         self._is_open = True
         return hello
@@ -309,6 +311,7 @@ class TapLink:
                 if self.is_stalled
                 else "not connected to supervisord"
             )
+
         done = await future
         # Supervisor begins the text with the name of the fault, which `done.fault` already gives.
         text = done.text.removeprefix(f"{done.fault}: ")
@@ -416,6 +419,7 @@ class TapLink:
                 ("lost", snapshot.lost),
             ],
         )
+
         self._deliver(loaded(self._address, self._boot, snapshot, missed))
         # This blocks the event loop, so that no other host receives the outdated process list.
         for count, record in enumerate(missed, 1):
@@ -487,6 +491,7 @@ class TapLink:
                     [("why", error), ("retry_s", delay_s)],
                 )
                 continue
+
             self._log.write(
                 "info", "reconnected to supervisord", [("cursor", self._position.read())]
             )

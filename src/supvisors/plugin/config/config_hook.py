@@ -432,6 +432,7 @@ def _add_program(
             # With Supervisor's default, the program would stay down after an outside SIGTERM.
             parser.set(section, "autorestart", "true")
         return
+
     parser.add_section(section)
     lines = {
         "command": _escape(shlex.join([*PYTHON_COMMAND, "-m", f"supvisors.{module}"])),
@@ -523,15 +524,18 @@ def install(guard: Guard) -> None:
                 "add a [unix_http_server] section"
             )
             return
+
         PATHS.choose(_final_uid(options))
         source = (parser, options.configfile, options.here, options.environ_expansions)
         collected = collect(*source)
         options.supvisors = collected
         options.supvisors_checks = collect_checks(*source)
+
         user = collected.options.get("user", "").strip()
         problem = user_problem(user, options.configroot.supervisord.user)
         if problem:
             collected.problems["user"] = problem
+
         # With an invalid `user`, the HTTP server is left out so that it cannot run as root.
         has_http_program = "http_port" in collected.options and not problem
         add_agent_program(parser, "" if problem else user, has_http_program=has_http_program)

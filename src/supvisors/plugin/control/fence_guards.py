@@ -91,9 +91,11 @@ def _spawn(permit_s: int, renewed_s: float, *inboxes: socket.socket) -> int:
             # A service manager may send SIGTERM to all processes, which must not kill the programs.
             setsigmask=signal.valid_signals(),
         )
+
         theirs.close()
         ours.settimeout(ARM_TIMEOUT_S)
         lines = stack.enter_context(ours.makefile("rb")).readlines() or [b"it exited at once"]
+
     if lines[-1] != fence_guard.ARMED:
         raise OSError(lines[-1].decode(errors="replace").strip())
     return pid

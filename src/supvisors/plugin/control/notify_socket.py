@@ -168,10 +168,12 @@ class NotifySocket(ReadDispatcher):
             except OSError:
                 return
             self._budget -= 1
+
             before = replace(self.received)
             now_s = self._clock_s()
             for name, value in _ASSIGNMENT.findall(message):
                 self.received.apply(name, value, now_s)
+
             if self.received.is_ready != before.is_ready:
                 self._on_readiness(self.received.is_ready)
             if not self._has_news and replace(self.received, pinged_s=before.pinged_s) != before:

@@ -47,6 +47,7 @@ class ProcessHealth:
         """
         if self.has_recovered(now_s):
             self._recovery_s = None
+
         if state == ProcessStates.RUNNING:
             if self.healthy_since_s is None:
                 self.healthy_since_s = now_s

@@ -98,6 +98,7 @@ class ProcessHooks:
         self.group = process.group.config.name if process.group else process.config.name
         self.name = process.config.name
         self.namespec = f"{self.group}:{self.name}"
+
         self.reported = ReportedState(process.state, pid=process.pid)
         self.causes = Causes(guard.wrap(is_local, True))
         self.health = ProcessHealth()
@@ -114,16 +115,19 @@ class ProcessHooks:
         self.spawned_mono_ns = 0
         self.descendants: tuple[tuple[int, int], ...] = ()
         self.stopped_s = 0.0
+
         self._is_exit_deferred = False
         self._starting: tuple[int, int] | None = None  # wall and monotonic ns
         self._starting_with_args = False
         self._wait_status: int | None = None
         self._fatal_reason = ""
+
         self._guard = guard
         self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
         self._defers_exit = guard.wrap(defers_exit, False)
         self._fence_guard: FenceGuard | None = None
+
         self._override_spawn()
         self._override_finish(guard.wrap(instruction_of, Instruction("")))
         self._override_arguments(arm_fence_guard)
@@ -327,6 +331,7 @@ class ProcessHooks:
             self.notify = None
         if state == ProcessStates.STOPPING:
             self.stopped_s = time.monotonic()
+
         before = self.reported
         self.reported = ReportedState(
             state,
@@ -338,6 +343,7 @@ class ProcessHooks:
             self.causes.restarts,
             again,
         )
+
         self.health.record(
             state,
             monotonic_ns() / 1e9,
@@ -382,11 +388,13 @@ class ProcessHooks:
         """
         if self._fatal_reason and self.process.state == ProcessStates.FATAL:
             return {"spawn_error": self._fatal_reason}
+
         backoff = self.process.state == ProcessStates.BACKOFF
         spawn_error = spawn_error_of(self.process) if backoff else ""
         status = self._wait_status
         if status is None:
             return {"spawn_error": spawn_error} if backoff else None
+
         if status == UNKNOWN_STATUS:
             spawn_error = "exit status unknown, because the process outlived its supervisord"
         return {

@@ -168,22 +168,26 @@ class RunControl:
         self._has_begun = True
         self._supervisord = supervisord
         self._wakeups = wakeups
+
         if not is_first:
             self.tracker.reloaded()
             self.tracker.programs.drop_oldest(lambda name: bool(self._process(name)))
             for report in self.tracker.programs.take_changes():
                 self._check_gone(report.namespec)
+
         options = supervisord.options
         directory = options.supvisors.effective.get("state_dir", "").strip()
         if self._guard.wrap(state_dir_conflict, "")(options):
             directory = ""  # the files in there belong to another supervisord
         self.files.open(options, directory, user_of(agent_of(supervisord)))
+
         if not self._is_instructed:
             self.tracker.instruct(self.files.instructions())
         if is_first:
             stops = self.files.local_stops()
             self.tracker.restore(self.files.take_ended_runs(), stops)
             self.files.load_unfinished_groups()
+
         if not self.tracker.conditions.instructions.has_stored_rules:
             with suppress(OSError, ValueError, SyntaxError):  # the agent reports the error
                 self.tracker.conditions.set_group_rules(
@@ -322,8 +326,10 @@ class RunControl:
         if is_agent(hooks.process):
             yield
             return
+
         if rejection := self._guard.wrap(self._begin_run, None)(hooks, command):
             raise self.fault(hooks, rejection)
+
         spawns = hooks.spawns
         error = "Supervisor did not spawn the process"
         try:
@@ -370,6 +376,7 @@ class RunControl:
         hooks = hooks_of(process)
         if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
             return False
+
         instruction = self.tracker.instruction(hooks.namespec)
         if instruction.surplus_of:
             reason = f"which is above the count of {instruction.surplus_of}"
@@ -381,6 +388,7 @@ class RunControl:
             reason = "whose rule does not allow this host"
         else:
             return False
+
         self._guard.log("info", f"'start all' skips {hooks.namespec}, {reason}")
         return True
 
@@ -404,9 +412,11 @@ class RunControl:
         group = hooks.process.group
         if group is None or self._supervisord.process_groups.get(hooks.group) is not group:
             return False  # Supervisor visits a group once more after its removal
+
         rejection = self.tracker.autostart(
             hooks.namespec, has_failover=bool(sections_of(group.config))
         )
+
         if rejection in (Rejection.STOPPED, Rejection.DISABLED):
             done = "stopped" if rejection is Rejection.STOPPED else "disabled"
             self._guard.log(
@@ -513,6 +523,7 @@ class RunControl:
         restarts = state == ProcessStates.EXITED and hooks.autorestarts(expected)
         if is_agent(hooks.process):
             return restarts and tracker.conditions.leaving is None
+
         is_restarting = tracker.health.is_restarting(namespec)
         match state:
             case ProcessStates.STARTING:
@@ -531,6 +542,7 @@ class RunControl:
                 )
             case ProcessStates.FATAL:
                 tracker.gave_up(namespec, hooks.start_error())
+
         self._observe_stop(hooks, state)
         return restarts
 

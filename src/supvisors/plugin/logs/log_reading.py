@@ -142,11 +142,13 @@ class ProgramLog:
             self._refresh()
         except OSError as error:
             failure = error  # a file that was rotated away may still be readable
+
         files = list(self._files)
         ids = [file.id for file in files]
         gap = file_id != 0 and file_id not in ids
         pending = files[ids.index(file_id) :] if file_id in ids else files[-1:]
         rotated = _rotated_names(self.path) if files and not self._is_open(pending[0]) else {}
+
         for file, newer in zip_longest(pending, pending[1:]):
             try:
                 stream, size = self._open(file, rotated)
@@ -154,15 +156,18 @@ class ProgramLog:
                 failure = error if self._is_open(file) else failure
                 gap = True
                 continue
+
             with stream:
                 gap = gap or offset > size
                 first = 0 if gap else _from_start(offset, size)
                 gap = gap or (file_id != 0 and 0 < first < file.start)
                 first = max(first, file.start)
                 data = os.pread(stream.fileno(), max(0, min(length, size - first)), first)
+
             end = first + len(data)
             if newer is not None and end >= size:
                 return LogPiece(data.decode(errors="replace"), 0, newer.id, more=True, gap=gap)
+
             decoder = codecs.getincrementaldecoder("utf-8")("replace")
             text = decoder.decode(data)
             unfinished, _ = decoder.getstate()

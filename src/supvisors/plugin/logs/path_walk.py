@@ -71,12 +71,14 @@ class _Walk:
         names = _names(path if os.path.isabs(path) else os.path.join(os.getcwd(), path))
         links = 0
         self.descriptors.append(os.open("/", _EXAMINE))
+
         while names:
             name = names.pop()
             directory = self.descriptors[0]
             self.descriptors.append(os.open(name, _EXAMINE, dir_fd=directory))
             entry = os.fstat(self.descriptors[1])
             self._examine(os.fstat(directory), entry)
+
             if stat.S_ISLNK(entry.st_mode):
                 if (links := links + 1) > _LINKS_MAX:
                     raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)

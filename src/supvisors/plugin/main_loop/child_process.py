@@ -88,9 +88,11 @@ def _run_as_child(work: Callable[[], None]) -> NoReturn:
         # A child that hangs must not keep supervisord's ports and pipes open.
         signal.set_wakeup_fd(-1)
         os.closerange(0, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+
         # Unlike /proc/self/comm, this stays writable when supervisord has changed its user.
         with suppress(OSError), open("/proc/thread-self/comm", "wb") as name:
             name.write(FILE_HELPER_NAME)
+
         work()
         code = 0
     except OSError as error:

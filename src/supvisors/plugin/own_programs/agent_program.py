@@ -74,6 +74,7 @@ class AgentProgram(OwnProgram):
             return self.config_error
         if self.wait_reason:
             return f"the agent cannot start yet (retrying automatically): {self.wait_reason}"
+
         process = self.process()
         if process is None:
             return (
@@ -85,6 +86,7 @@ class AgentProgram(OwnProgram):
                 f"the agent does not answer because it has exited {self.exit_count} times in a row "
                 "(retrying automatically). Hint: run 'supervisorctl tail supvisors' to see why"
             )
+
         state = getProcessStateDescription(process.state)
         hint = "run 'supervisorctl start supvisors'"
         if process.state in RESTARTABLE_STATES:

@@ -123,6 +123,7 @@ class OwnProgram:
         process = event.process
         if not self._matches(process):
             return
+
         match process.state:
             case ProcessStates.STARTING:
                 self._started_s = time.monotonic()

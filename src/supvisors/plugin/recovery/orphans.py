@@ -148,18 +148,18 @@ class Takeover:
         process = hooks.process
         if not process.pid:
             return
+
         has_checks = self._tracker.instruction(hooks.namespec).has_checks
-        if state in (ProcessStates.STARTING, ProcessStates.STOPPING) or (
-            state == ProcessStates.RUNNING and has_checks
-        ):
-            started = start_time(process.pid)
-            if started is not None:
-                stopping = state == ProcessStates.STOPPING
-                entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
-                entry = replace(entry, killasgroup=entry.killasgroup or has_checks)
-                self._table.change(lambda table: table.add(entry))
-        elif state != ProcessStates.RUNNING:
+        if state == ProcessStates.RUNNING and not has_checks:
+            return
+
+        if state not in (ProcessStates.STARTING, ProcessStates.RUNNING, ProcessStates.STOPPING):
             self._table.change(lambda table: table.remove(process.pid))
+        elif (started := start_time(process.pid)) is not None:
+            stopping = state == ProcessStates.STOPPING
+            entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
+            entry = replace(entry, killasgroup=entry.killasgroup or has_checks)
+            self._table.change(lambda table: table.add(entry))
 
     # --- one survivor ----------------------------------------------------------------------
 
@@ -172,11 +172,13 @@ class Takeover:
         process.pid = entry.pid
         process.state = ProcessStates.RUNNING
         process.pipes = dict.fromkeys(("stdin", "stdout", "stderr"))
+
         self._adopted.append((process, entry))
         self._tracker.adopt(entry.namespec, entry.run)
         self._tracker.running(entry.namespec)
         if entry.is_stopping_unhealthy:  # the previous agent may have reported the crash already
             self._tracker.gave_up(entry.namespec)
+
         self._guard.log(
             "warn",
             f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "
@@ -237,6 +239,7 @@ class Takeover:
             return
         hooks = hooks_of(process)
         assert hooks is not None, "hooks are installed before exits are watched"
+
         program = self._tracker.programs.get(entry.namespec)
         if process.state == ProcessStates.RUNNING and self._tracker.conditions.is_stopped(program):
             # An operator's stop was in progress when the previous agent exited.
@@ -245,10 +248,12 @@ class Takeover:
             hooks.causes.set_cause(ProcessCause(CauseCode.OPERATOR, text))
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
+
         if _AGENT in self._replacing:
             self._end_reported_runs()
         self._adopted.remove((process, entry))
         process.finish(entry.pid, UNKNOWN_STATUS)
+
         if hooks.group in self._strays and self._supervisord.remove_process_group(hooks.group):
             self._strays.discard(hooks.group)
 
@@ -286,19 +291,19 @@ class _ExitWatcher(ReadDispatcher):
 def _entry(hooks: ProcessHooks, started: int, stopping: bool, run: Run | None) -> PidEntry:
     config = hooks.process.config
     return PidEntry(
-        hooks.group,
-        hooks.name,
-        hooks.process.pid,
-        started,
-        int(config.stopsignal),
-        int(config.stopwaitsecs),
-        bool(config.stopasgroup),
-        bool(config.killasgroup),
-        is_own_program(hooks.process) or isinstance(config, EventListenerConfig),
-        stopping,
-        run,
-        hooks.descendants,
-        hooks.causes.cause,
+        group=hooks.group,
+        name=hooks.name,
+        pid=hooks.process.pid,
+        started=started,
+        stopsignal=int(config.stopsignal),
+        stopwaitsecs=int(config.stopwaitsecs),
+        stopasgroup=bool(config.stopasgroup),
+        killasgroup=bool(config.killasgroup),
+        is_tied=is_own_program(hooks.process) or isinstance(config, EventListenerConfig),
+        stopping=stopping,
+        run=run,
+        descendants=hooks.descendants,
+        cause=hooks.causes.cause,
     )
 
 
@@ -310,6 +315,7 @@ def _stray_config(supervisord: Supervisor, entry: PidEntry) -> ProcessConfig:
     groups = supervisord.process_groups.values()
     agents = (p for group in groups for p in group.processes.values() if is_agent(p))
     config = copy.copy(next(agents).config)
+
     config.name = entry.name
     config.command = ""
     config.environment = {}
@@ -317,6 +323,7 @@ def _stray_config(supervisord: Supervisor, entry: PidEntry) -> ProcessConfig:
     config.autorestart = False
     config.stdout_logfile = None
     config.stderr_logfile = None
+
     config.stopsignal = entry.stopsignal
     config.stopwaitsecs = entry.stopwaitsecs
     config.stopasgroup = entry.stopasgroup

@@ -68,8 +68,10 @@ class PidTable:
                 self._directory = directory
             else:
                 obsolete.append(directory)
+
         self._file = PidTableFile(self.path, tuple(still_running))
         self._write()
+
         for directory in obsolete:
             pid_table_files.remove(directory)
         for owner in (*ended, *pid_table_files.remove_stale()):
@@ -118,6 +120,7 @@ class PidTable:
         name = pid_table_files.PREFIX + secrets.token_hex(8)
         fresh = [os.path.join(parent, name) for parent in pid_table_files.PARENTS]
         errors: dict[str, str | None] = {}
+
         for directory in filter(None, (self._directory, *fresh)):
             try:
                 self._write_to(directory)
@@ -126,11 +129,13 @@ class PidTable:
                 if directory != self._directory:
                     pid_table_files.remove(directory)
                 continue
+
             if directory != self._directory:
                 pid_table_files.remove(self._directory)
             self._directory = directory
             self.problem = None
             return
+
         self._file.path = self.path
         is_new = not self.problem
         causes = "; ".join(f"{parent}: {cause}" for parent, cause in errors.items())

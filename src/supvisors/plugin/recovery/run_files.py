@@ -120,6 +120,7 @@ class RunFiles:
     def _read(self, name: str, parse: Callable[[list[Any]], T], consequence: str) -> T | None:
         if not self._directory:
             return None
+
         path = self._path(name)
         try:
             content = json.loads(read_whole(path, FILE_BYTES_MAX, {os.geteuid(), self._uid}))
@@ -180,6 +181,7 @@ class RunFiles:
         if not code:
             self.problem = None
             return
+
         problem = Notice(
             "runs_not_written",
             f"cannot write {self._writer_path} ({os.strerror(code)}), so local stops and the ends "
@@ -190,6 +192,7 @@ class RunFiles:
         if problem != self.problem:
             self._guard.log("error", str(problem))
         self.problem = problem
+
         self._saved_stops = None  # the next successful write also clears the problem
         self._saved_groups = None
         self._next_write_s = time.monotonic() + RETRY_S

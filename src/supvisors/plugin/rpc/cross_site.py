@@ -27,18 +27,21 @@ def cross_site_reason(header: Iterable[str], names: Collection[str]) -> str:
         [value.strip() for name, _, value in fields if name.strip() == header_name]
         for header_name in ("host", "origin", "sec-fetch-site")
     )
+
     for host in hosts:
         if not _is_allowed_host(host, names):
             return (
                 f"the request was sent to '{host}', which is not a known name of this host. Hint: "
                 "use the host's IP address in the URL"
             )
+
     for origin in origins:
         if origin.partition("://")[2] not in hosts:
             return (
                 f"the request came from a web page at '{origin}'. Hint: call this method from a "
                 "program, not from a browser"
             )
+
     if not set(sites).issubset(SAFE_FETCH_SITES):
         return (
             "the request came from a web page on another site. Hint: call this method from a "

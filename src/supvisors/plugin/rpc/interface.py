@@ -33,6 +33,7 @@ class SupvisorsRPCInterface:
         if not spec.required_count <= len(given) <= len(spec.parameters):
             text = f"wrong number of parameters. Hint: call {spec.signature}"
             raise fault(Faults.INCORRECT_PARAMETERS, text)
+
         problem = cross_site_problem() or self._access.denial_reason(
             is_privileged=spec.role is not Role.WATCH
         )
@@ -44,6 +45,7 @@ class SupvisorsRPCInterface:
             )
         if problem:
             raise fault(Faults.FAILED, f"{spec.name} is refused: {problem}")
+
         params = tuple(spec.with_defaults(given))
         wait = bool(spec.by_name(params).get("wait", spec.is_slow))
         return self._calls.forward(spec.name, params, wait=wait, role=self._access.role)

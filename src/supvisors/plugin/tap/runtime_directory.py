@@ -87,6 +87,7 @@ class RuntimeDirectory:
             if is_new:
                 self._guard.log("error", str(self.problem))
             return False
+
         self.problem = None
         return True
 

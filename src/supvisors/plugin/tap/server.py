@@ -122,6 +122,7 @@ class TapConnection:
     def _read(self) -> None:
         if self.closed:
             return
+
         try:
             data = self._sock.recv(CHUNK_BYTES)
         except OSError as error:
@@ -131,10 +132,12 @@ class TapConnection:
         if not data or len(self._in) + len(data) > LINE_BYTES_MAX:
             self.close()
             return
+
         searched = len(self._in)
         self._in += data
         if self._in.find(b"\n", searched) == -1:
             return
+
         *lines, rest = bytes(self._in).split(b"\n")
         self._in = bytearray(rest)
         for line in lines:
@@ -405,9 +408,11 @@ class TapListener(ReadDispatcher):
             sock, _ = self._sock.accept()
         except OSError:
             return  # the client has left, or supervisord is out of descriptors and logs that itself
+
         sock.setblocking(False)
         credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
         pid, _uid, _gid = struct.unpack("3i", credentials)
+
         if not self._is_agent(pid):
             self._refuse(sock, pid, "only the agent may connect")
         elif len(self._connections) >= CONNECTIONS_MAX:
@@ -433,6 +438,7 @@ class TapListener(ReadDispatcher):
         if line.get("v") != TAP_VERSION:
             opening.close()
             return
+
         if line.get("open") == "stream":
             previous = self._origin.resume_cursor()
             stream = RecordStream(

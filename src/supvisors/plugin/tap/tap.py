@@ -180,10 +180,12 @@ class Tap:
         exit_facts = None if state == ProcessStates.STARTING else hooks.exit_facts(mono_ns)
         again = self._observe(hooks, state, expected)
         self._record_leaving()
+
         was = hooks.record_state(state, expected, wall_ns, exit_facts, again)
         reported = hooks.reported
         report = self._tracker.programs.take_change(hooks.namespec)
         self._changed(hooks, state)
+
         self.ring.append(
             "event",
             {

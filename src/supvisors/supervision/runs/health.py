@@ -50,6 +50,7 @@ class HealthTracker:
         run = _checked_run(program, execution)
         if run is None:
             return
+
         reason = reason[:ERROR_LENGTH_MAX]
         health = run.health
         is_waiting = health is not HealthState.UNHEALTHY and not self.has_passed(namespec, run)
@@ -66,6 +67,7 @@ class HealthTracker:
                 self._programs.set_health(program, HealthState.UNHEALTHY, reason)
             case CheckOutcome.RECOVERED if health is HealthState.UNHEALTHY:
                 self._set_not_passed(program, HealthState.LATE)
+
         self.refresh(program)
 
     def age_s(self, namespec: str) -> float:
@@ -81,10 +83,12 @@ class HealthTracker:
         run = program.run
         if run is None:
             return
+
         has_passed = self.has_passed(program.namespec, run)
         is_waiting = run.awaits_readiness and run.health is not HealthState.UNHEALTHY
         if is_waiting and program.is_running and has_passed:
             self._programs.update(program, awaits_readiness=False)
+
         if not self._conditions.instruction(program.namespec).has_checks:
             self._programs.set_health(program, HealthState.NONE)
         elif run.health is HealthState.UNHEALTHY:
@@ -133,6 +137,7 @@ class HealthTracker:
             return None
         if self._conditions.leaving is not None or instruction.is_disabled:
             return None
+
         recent_s = self._recent_restarts_s(program)
         since_s = program.health_since_s
         if instruction.counts_failures:

@@ -119,14 +119,17 @@ class RunTracker:
             return Rejection.STALE
         if rejection := self.conditions.obstacle(program):
             return rejection
+
         instruction = self.instruction(namespec)
         if instruction.stopped_at and command.generation <= instruction.stopped_at:
             return Rejection.STOPPED
+
         self_fence_s = command.self_fence_s
         if self_fence_s not in (0, instruction.self_fence_s):
             return Rejection.OTHER_RULES
         if self_fence_s and self.permit.has_expired(self_fence_s, self._monotonic_s()):
             return Rejection.NO_PERMIT
+
         run = Run(
             self.incarnation,
             command.run_id,
@@ -172,10 +175,12 @@ class RunTracker:
         if program.is_autostart_over:
             return Rejection.STALE
         program.is_autostart_over = True
+
         if rejection := self.conditions.obstacle(program):
             return rejection
         if has_failover or self.conditions.has_failover(namespec):
             return Rejection.FAILOVER
+
         instruction = self.instruction(namespec)
         if instruction.self_fence_s:
             return Rejection.SELF_FENCED
@@ -184,6 +189,7 @@ class RunTracker:
             return Rejection.STOPPED
         if self.conditions.is_unchecked(namespec):
             return Rejection.UNCHECKED
+
         self.programs.begin(namespec, self.programs.local_run(program, Origin.AUTOSTART))
         return None
 
@@ -196,11 +202,13 @@ class RunTracker:
         instruction = self.instruction(namespec)
         if namespec in self.programs.self_fenced:
             self.permit.fence_expired(self._monotonic_s())
+
         since_s = self.conditions.silent_since_s
         is_alone = since_s is not None and self._monotonic_s() >= since_s + MASTER_WAIT_S
         may_take_over = is_alone and self.conditions.is_connected() and not instruction.self_fence_s
         if may_take_over and (run := self._deferred_run(program)):
             self.programs.begin_successor(program, run)
+
         phase = Phase.CRASHED if program.is_health_restarting else program.exit_phase
         program.is_health_restarting = False
         program.exit_phase = None
@@ -266,10 +274,12 @@ class RunTracker:
         if self._leaving_phase:
             self.programs.end(program, self._leaving_phase)
             return
+
         if run := self._deferred_run(program):
             self.programs.begin_successor(program, run)
         if program.active_run is None:
             return
+
         if is_trusted:
             since_s = self.conditions.silent_since_s
             silent_ms = 0 if since_s is None else round((self._monotonic_s() - since_s) * 1000)
