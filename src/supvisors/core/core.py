@@ -212,6 +212,7 @@ class Core:
             self._clock,
             options.labels,
         )
+
         coordinator = Coordinator(
             shared,
             incarnation,
@@ -223,11 +224,13 @@ class Core:
             self._host_lost,
         )
         self._coordinator = coordinator
+
         self._rules = ActiveRules(shared, coordinator, digests.rules, parse_rules)
         orchestrator = Orchestrator(
             shared, coordinator, options.policy, self._rules, probe_secret, why_not_hosts
         )
         self._orchestrator = orchestrator
+
         self._sequencer = EventSequencer(
             shared,
             lambda: coordinator.membership.observers,
@@ -242,6 +245,7 @@ class Core:
             options.limits,
         )
         self._tap = LocalTap(shared, coordinator.membership, changes)
+
         self._report = SelfReport(
             shared, coordinator, self._tap, orchestrator, probe_secret, options.endpoint
         )
@@ -251,15 +255,18 @@ class Core:
             if is_member
             else None
         )
+
         self._iteration = Iteration(
             shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
+
         self._membership = coordinator.membership
         self._system_state = coordinator.system_state
         self._local = self._addresses.local
         self._lease = coordinator.lease
         self._limits = options.limits
         self._is_batched = options.is_batched
+
         #: The peers whose inputs were applied since the last iteration, and when the first arrived.
         self._batch: set[str] = set()
         self._batch_s = 0.0
@@ -289,27 +296,33 @@ class Core:
     def _handle(self, now: float, input_: Input) -> list[Output]:
         started = self._refresh_due_s is not None
         assert started != isinstance(input_, Started), f"{input_} came out of its turn"
+
         before_s = self._clock.now
         self._clock.advance(now)
         if started:
             self._detect_pause(now - before_s)
         self._membership.advance()
+
         if self._lease is not None and self._lease.has_expired:  # this agent was frozen
             self._due_s = None
             self._finish_iteration()
+
         input_ = self._coordinator.directors.filter(input_)
         if isinstance(input_, HeartbeatReceived) and self._handle_if_unchanged(input_):
             # This can only postpone the deadline, and an early `Wake` is harmless.
             return self._outbox.drain()
+
         self._due_s = None
         if self._is_batched and isinstance(input_, HeartbeatReceived | SnapshotReceived):
             self._add_to_batch(input_)
             return self._outbox.drain()
         if self._batch and not isinstance(input_, Wake):
             self._finish_iteration()
+
         if self._is_bulk_input(input_):
             self._handle_bulk_input(input_)
             return self._outbox.drain()
+
         self._dispatch(now, input_)
         if not self._left:
             self._finish_iteration(is_tick=isinstance(input_, LocalTick))
@@ -384,6 +397,7 @@ class Core:
             return self._batch_s
         if self._due_s is not None:
             return self._due_s
+
         due = (
             self._refresh_due_s,
             self._membership.due_s,
@@ -564,17 +578,21 @@ class Core:
     def _start(self, now: float, started: Started) -> None:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
+
         self._coordinator.enrolment.load(started.roster)
         self._coordinator.roster.missing = started.missing_hosts
         self._coordinator.director_changes.load(started.directors)
         self._coordinator.load_table(started.table if self._member is None else None)
         self._coordinator.last_reports.load(started.reports)
+
         self._publish_addresses(now)
         if self._coordinator.topology is Topology.NATS:
             self._membership.link(NatsLink(is_up=False))
         self._membership.start(started.fences)
+
         self._rules.load(started.rules)
         self._orchestrator.desired.load(started.desired)
+
         incarnations = started.journal_incarnations
         if self._member is not None:
             self._member.load_table(started.table)
@@ -638,6 +656,7 @@ class Core:
         self._refresh_due_s = None
         if self._tap.leaving == "shutdown" and not self._addresses.is_alone:
             self._coordinator.absences.write(self._local.name, True, self._clock.wall_ns)
+
         heartbeat = self._report.heartbeat(self._coordinator.heartbeats.next_number)
         if self._lease is not None:
             self._lease.resign()
@@ -648,6 +667,7 @@ class Core:
             "supervisord" if with_supervisord else "agent",
             0 if with_supervisord else AGENT_GRACE_S,
         )
+
         self._coordinator.last_reports.save_all()
         if not self._system_state.move(StateTrigger.AGENT_LEFT) and self._tap.leaving is None:
             reason = (
@@ -679,11 +699,13 @@ class Core:
             )
             self._coordinator.calls.done(result)
             return
+
         self._tap.handle(input_)
         if self._member is not None and isinstance(
             input_, GroupAdded | GroupsReset | ProcessListLoaded
         ):
             self._member.invalidate()
+
         match input_:
             case GroupsReset():
                 self._system_state.move(StateTrigger.RELOADED)

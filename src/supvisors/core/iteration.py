@@ -59,11 +59,14 @@ class Iteration:
         if is_tick:
             self._coordinator.enrolment.admit(self._coordinator.leadership.leads)
             self._coordinator.enrolment.update_endpoints(self._coordinator.leadership.leads)
+
         self._coordinator.membership.check_timeouts()
         lease = self._coordinator.lease
         self._coordinator.calls.expire(lease.is_over if lease is not None else None)
         self._sequencer.retry(is_tick=is_tick)
+
         self._coordinator.advance(is_tick=is_tick, is_shutting_down=self._tap.leaving == "shutdown")
+
         views = self._orchestrator.views
         had_table = views.is_current
         self._orchestrate(is_tick)
@@ -71,6 +74,7 @@ class Iteration:
             # Clients no longer wait for these hosts, and the table is newer than what they have.
             self._orchestrator.show_last_known(self._coordinator.losses.unlisted)
         self.is_confirmed = self.is_confirmed or self._confirm()
+
         self._orchestrator.respond()
         self._coordinator.flush_table()
         if not self._addresses.is_alone:
@@ -83,15 +87,20 @@ class Iteration:
         unknown = self._addresses.in_state(AddressState.UNKNOWN) & coordinator.losses.unlisted
         checking = self._addresses.in_state(AddressState.CHECKING) & coordinator.losses.unlisted
         late_s = self._clock.now - membership.start_s - CONFIRM_TIMEOUT_S
+
         if self._addresses.local.stream.boot is None:
             return False
+
+        # Hosts that have still not reported are shown with their last known state.
         if late_s >= (membership.list_timeout_s if checking else 0.0):
             self._orchestrator.show_last_known(unknown)
             return True
+
         if unknown or checking or coordinator.detector.unlisted() is not None:
             return False
         if coordinator.directors.is_member:  # its clients wait for the statuses of a director
             return not membership.presumed_alive
+
         # Only the master has the lost hosts, the completed jobs and the programs that fit nowhere.
         needs_master = self._orchestrator.control_loop.has_slots or not self._addresses.is_alone
         views = self._orchestrator.views

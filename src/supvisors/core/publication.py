@@ -143,6 +143,7 @@ class StatusPublisher:
         value = None
         application = self._processes.rule_of(process.group)
         formula = application.operational_status
+
         if process.status is not None and (info := process.newest_info) is not None:
             progress = self._progress.get(process.namespec, NO_PROGRESS)
             rule = process.effective_rule
@@ -158,6 +159,7 @@ class StatusPublisher:
             )
             if formula and (process.is_ready or not progress.is_spare):
                 value = process.is_ready or has_exited_as_expected(process.status, progress)
+
         self._applications.count(process.group, process.counted, share)
         self._applications.set_operand(process.group, formula, process.name, value)
         process.counted = share

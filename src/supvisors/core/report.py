@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -22,8 +22,9 @@ from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import in_order, reports_on
-from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
+from supvisors.core.view import ClusterView, Intent, LeaseState, ReachableDirector, Statuses
 from supvisors.domain.model import AddressState, AddressStatus, HealthLevel
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ENDED_RUNS_MAX
 
 #: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
@@ -90,11 +91,13 @@ class SelfReport:
         self._tap = tap
         self._orchestrator = orchestrator
         self._probe_secret = probe_secret
+
         #: The roster's digests, a copy with the digest of the active rules, and a copy of that
         #: without the option values.
         self._roster_digests = self._roster.digests
         self._digests = self._roster.digests
         self._short_digests = replace(self._digests, options=())
+
         self._masks = _Masks()
         self._sets = PeerSets()
         self._named = (NO_ADDRESSES,) * 4
@@ -119,6 +122,7 @@ class SelfReport:
         leads = leadership.leads
         digests = self.digests
         is_member = self._directors.is_member
+
         # If this set is empty, other hosts may still receive our heartbeats.
         alive = membership.presumed_alive & membership.observers
         # A lost host keeps its outdated roster, which must not force the long form for ever.
@@ -126,10 +130,12 @@ class SelfReport:
             alive if self._roster.has_changed else EVERY_ADDRESS
         )
         self._update_peer_sets(leads)
+
         sends_absences = is_long or is_member or not alive or alive - self._absences.agreeing
         names = self._long_form() if is_long or is_member else _NO_NAMES
         has_version = leads and self._directors.has_members
         store = self._coordinator.store
+
         return Heartbeat(
             number,
             self._system_state.state,
@@ -209,14 +215,17 @@ class SelfReport:
         known = self._addresses.get(address)
         if known is None or known.stream.boot is None:
             return None
+
         is_ours = known is self._local
         is_reachable = (
             self._membership.is_reachable(known) and known.stream.loaded_incarnation is not None
         )
         if not is_ours and not is_reachable:
             return None
+
         if had is not None and had.member:
             return self._for_member(had) if is_ours else None
+
         has_roster = had is not None and had.roster
         # The desired state is valid only in the snapshot of a director.
         has_desired = self._directors.includes(address) and self._directors.includes(
@@ -224,6 +233,7 @@ class SelfReport:
         )
         is_member = is_ours and self._directors.is_member
         lost, silent, left_out = self._page(known, None if has_roster else had)
+
         return PeerSnapshot(
             known.stream.boot,
             known.stream.seq,
@@ -254,11 +264,13 @@ class SelfReport:
             return None
         if member.name in self._coordinator.director_changes.demoted:
             return None  # it would discard the stops that it has yet to hand over
+
         desired = self._orchestrator.desired
         records, locations = desired.for_member(member)
         rules = self._orchestrator.rules.stored
         if rules.timestamp < had.rules_timestamp and not self._coordinator.table.is_writable:
             return None  # a new master may have outdated rules until it has loaded the table
+
         return PeerSnapshot(
             member.stream.boot,
             member.stream.seq,
@@ -284,9 +296,11 @@ class SelfReport:
         is_ours = owner is self._local
         losses = self._losses.known if is_ours else owner.claims.lost
         silent = self._losses.silent(self._agents_down()) if is_ours else NO_ADDRESSES
+
         if had is None:
             lost = tuple(losses[name] for name in sorted(losses))
             return lost, self._losses.last_known_states(silent), None
+
         # Only the master's loss records are valid. A follower sends just those that it has reported
         # to the master, in case the master missed them.
         is_follower = is_ours and not self._leadership.leads
@@ -294,6 +308,7 @@ class SelfReport:
         if self._leadership.master is None:
             # The next master declares a fenced host lost before it can ask for reports.
             known |= self._addresses.set_of(losses) & self._addresses.in_state(*ISOLATED_STATES)
+
         page_lost = (known - AddressSet.parse(had.lost)).first(PAGE_HOSTS)
         page_silent = (silent - AddressSet.parse(had.silent)).first(PAGE_HOSTS)
         return (
@@ -328,54 +343,44 @@ class SelfReport:
 
     def view(self, *, is_brief: bool = False) -> ClusterView:
         """Return the whole cluster state, or with `is_brief` the part for `Core.brief_view`."""
-        now = self._clock.now
         master = self._leadership.master
         vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
-        requirements = self._orchestrator.control_loop.requirements
+
         intents = views.intents(is_brief=is_brief)
-        drained = {each.name for each in intents if each.wanted == "drained"}
-        hosts = list(
-            diagnose(self._coordinator, self._local, digests=self.digests, drained=drained, now=now)
-        )
-        hosts += map(Finding, self._coordinator.store.warnings)
-        hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)
-        down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
-        hosts += stalled_supervisords(self._addresses)
-        findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
+        findings = self._findings(intents)
         jobs = views.jobs()
-        findings += (*job_findings(jobs, self._clock.wall_ns // NS_PER_S),)
+        findings += job_findings(jobs, self._clock.wall_ns // NS_PER_S)
+
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)
         counted = listed or in_order(
             views.irregular().union(filter(self._needs_counting, self._processes.unsorted()))
         )
+
         running: defaultdict[str, int] = defaultdict(int)
         for process in self._processes.unsorted():
             running[process.group] += process.running_count
+
         return ClusterView(
-            self._system_state.status,
-            master.name if master is not None else None,
-            self.addresses(),
-            tuple(self._publisher.applications()),
-            tuple(each.status for each in listed if each.status is not None),
-            reports_on(counted),
-            tuple(sorted(process.namespec for process in self._processes.conflicts)),
-            tuple(sorted(self._membership.dropped.items())),
-            (
-                *(each.warning.about(each.subject) for each in findings if each.warning),
-                *(() if is_member else self._orchestrator.slots.unknown_label_warnings()),
-                *(() if is_member else requirements.unknown_entry_warnings()),
-            ),
-            self._membership.fences.all(),
-            vote.epoch if vote is not None else 0,
-            self._local.name,
-            views.plans(),
-            intents,
-            master is not None if is_member else self._coordinator.has_quorum,
-            self._absences.all(),
-            tuple(self._rules()),
+            supvisors=self._system_state.status,
+            master=master.name if master is not None else None,
+            addresses=self.addresses(),
+            applications=tuple(self._publisher.applications()),
+            processes=tuple(each.status for each in listed if each.status is not None),
+            infos=reports_on(counted),
+            conflicts=tuple(sorted(process.namespec for process in self._processes.conflicts)),
+            dropped=tuple(sorted(self._membership.dropped.items())),
+            notices=self._notices(findings),
+            fences=self._membership.fences.all(),
+            epoch=vote.epoch if vote is not None else 0,
+            local=self._local.name,
+            plans=views.plans(),
+            intents=intents,
+            has_quorum=master is not None if is_member else self._coordinator.has_quorum,
+            absences=self._absences.all(),
+            rules=tuple(self._rules()),
             quorum=self._coordinator.quorum.size,
             voters=tuple(a.name for a in self._addresses.of(self._coordinator.quorum.voters)),
             needs_recovery=self._coordinator.needs_recovery,
@@ -386,10 +391,39 @@ class SelfReport:
             running=running,
             health=self._processes.health(),
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
-            findings=findings,
+            findings=tuple(findings),
             jobs=jobs,
             is_current=views.is_current,
         )
+
+    def _findings(self, intents: Sequence[Intent]) -> list[Finding]:
+        """Return the findings about the cluster and its hosts, and then those about processes."""
+        diagnosis = self._orchestrator.views.diagnosis
+        drained = {each.name for each in intents if each.wanted == "drained"}
+        now = self._clock.now
+
+        findings = list(
+            diagnose(self._coordinator, self._local, digests=self.digests, drained=drained, now=now)
+        )
+        findings += map(Finding, self._coordinator.store.warnings)
+        findings += diagnosis.dead_supervisords(self._absences.is_absent)
+
+        # A host whose supervisord is only stalled is not down, because its programs still run.
+        down_hosts = {each.host for each in findings if each.impact is HealthLevel.DEGRADED}
+        findings += stalled_supervisords(self._addresses)
+
+        # A member does not have the assignments.
+        if not self._directors.is_member:
+            findings += diagnosis.findings(intents, down_hosts)
+        return findings
+
+    def _notices(self, findings: Sequence[Finding]) -> tuple[Notice, ...]:
+        """Return the warnings of the findings, and those about unknown names in the rules."""
+        notices = [each.warning.about(each.subject) for each in findings if each.warning]
+        if not self._directors.is_member:
+            notices += self._orchestrator.slots.unknown_label_warnings()
+            notices += self._orchestrator.control_loop.requirements.unknown_entry_warnings()
+        return tuple(notices)
 
     def lease(self) -> LeaseState | None:
         """Return the master lease as it was last seen; None if this host has seen none."""
@@ -406,6 +440,7 @@ class SelfReport:
         """Return the directors whose heartbeats arrive on time."""
         if self._coordinator.own_name.is_suspended or self._roster.has_left:
             return ()
+
         membership = self._membership
         reachable = (membership.usable & membership.directors) - (
             membership.late | membership.leaving

@@ -79,6 +79,7 @@ class Coordinator:
         self.topology = mastership.topology
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared)
+
         self.probes = LivenessProbes(
             shared, limits.tick_period_s, limits.inactivity_s, self._machine_of
         )
@@ -94,6 +95,7 @@ class Coordinator:
         membership = Membership(shared, limits, self.absences, self.probes, directors, roster)
         self.membership = membership
         self.leadership = Leadership(shared, incarnation, limits.tick_period_s, directors, roster)
+
         self.lease = (
             Lease(shared, incarnation, directors.names.index(self._local.name), directors)
             if mastership.topology is Topology.NATS and not directors.is_member
@@ -104,6 +106,7 @@ class Coordinator:
         store = StreamStore if self.topology is Topology.NATS else ReplicatedStore
         self.store: StreamStore | ReplicatedStore = store(shared, self.quorum, self.leadership)
         self.table = self.store.table
+
         self.holders = NameHolders(
             shared,
             limits,
@@ -122,11 +125,13 @@ class Coordinator:
             leadership=self.leadership,
             holders=self.holders,
         )
+
         self.losses = HostLosses(shared, membership, self.absences, on_loss)
         self.last_reports = LastReports(shared, membership, self.losses)
         self.detector = FailureDetector(
             shared, limits, membership, self.leadership, self.losses, self.probes, self.lease
         )
+
         self.enrolment = Enrolment(
             shared, roster, directors, membership, self.absences, self.losses, self.probes
         )
@@ -140,6 +145,7 @@ class Coordinator:
             table=self.table,
             lease=self.lease,
         )
+
         self.changed = NO_ADDRESSES
         self._addresses = shared.addresses
         self.is_starting = directors.has_members and not directors.is_member
@@ -177,26 +183,33 @@ class Coordinator:
         changed = membership.take_changed()
         self.director_changes.advance(changed, is_tick=is_tick)
         changed |= membership.take_changed()
+
         self.store.count_voters()
         self.own_name.review()
         self.store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         has_quorum = self.has_quorum
         self.changed |= changed
         self._review_removal()
+
+        # Count the votes, and follow the master that results.
         self.leadership.update_votes(changed & membership.voters)
         self.leadership.update_followed_epochs(changed, membership.voters, membership.usable)
         is_candidate = has_quorum and not self.store.is_departing
         is_new = self._find_master(membership.usable & membership.voters, is_candidate)
         self._follow_master_state(is_new)
+
         if self.directors.is_member:
             return
+
         if self.is_starting:
             awaited = self._addresses.in_state(AddressState.UNKNOWN, AddressState.CHECKING)
             self.is_starting = awaited.intersects(self.losses.unlisted | self._local.as_set)
+
         if is_tick and self.leadership.leads:
             self.absences.expect(membership.usable - membership.observers, self._clock.wall_ns)
         if self.lease is not None and self.leadership.leads:
             self.enrolment.note_endpoints(self._addresses.others if is_new else changed)
+
         self.detector.advance(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
         if is_tick:
             self.last_reports.tick()
@@ -235,6 +248,7 @@ class Coordinator:
                 self.roster.is_reported_removed = False
         else:
             return False
+
         self.roster.is_reported_removed |= is_notice
         return is_notice
 
@@ -332,8 +346,11 @@ class Coordinator:
         assembled = self.membership.assembled
         if self.own_name.is_suspended:
             usable = NO_ADDRESSES
+
         if self.directors.is_member:
             return leadership.follow(usable, None)
+
+        # Without NATS, the directors elect the master.
         if self.lease is None:
             reachable_count = 1 + len(self.membership.presumed_alive)
             return leadership.elect(
@@ -343,10 +360,13 @@ class Coordinator:
                 may_split=self.quorum.is_low,
                 reachable_count=reachable_count,
             )
+
+        # In NATS mode, the master is the director that holds the lease.
         is_fit = assembled and is_candidate and self._local.state is AddressState.RUNNING
         is_admitted = self.directors.includes(self._local.name) and not self.roster.has_left
         # No host follows a fenced director, so its lease would leave the cluster without a master.
         is_admitted = is_admitted and not self.membership.is_fenced_out
+
         departing = self.membership.departing & self._addresses.others
         leaving = self._addresses.of(self.membership.leaving & self.membership.directors)
         votes = {peer.name: peer.heartbeat.vote for peer in leaving if peer.heartbeat is not None}

@@ -56,16 +56,19 @@ class DesiredStates:
         self._clock = shared.clock
         self._table = table
         self._extra_args = extra_args
+
         self.timestamp = RULES.timestamp
         self.version = 0
         self.locations: dict[str, Location] = {}
         self.counts: dict[str, Cause] = {}
         self.affected = ChangeFeed()
+
         self._records: dict[Key, DesiredState] = {}
         self._replicas: dict[str, list[str]] = {}
         self._changed: dict[Key, None] = {}
         self._news: list[tuple[DesiredState, DesiredState]] = []
         self._written: list[DesiredState] = []
+
         self._unstored: dict[Key, None] = {}
         #: The unstored records that this agent has not written to the table as its master.
         self._uncopied: dict[Key, None] = {}
@@ -243,12 +246,14 @@ class DesiredStates:
         for key in filter(self._records.__contains__, self._keys_for(self._local_address)):
             own = self._records[key]
             stored = known.get(key) or DesiredState(own.name, own.address)
+
             causes = [
                 its if mine.accepted_by == self._local and mine.timestamp > its.timestamp else mine
                 for mine, its in zip(own.causes, stored.causes, strict=True)
             ]
             # The master never gets the arguments that must stay on this host.
             record = replace(DesiredState(own.name, own.address, *causes), arguments=own.arguments)
+
             if record != own:
                 discarded += (cause for cause in own.causes if cause not in record.causes)
                 self.delete(key)
@@ -263,7 +268,10 @@ class DesiredStates:
         rules = self._processes.rules
         records = ((each, self.get(pattern_scope(each))) for each in rules.patterns)
         stops = [(compile_pattern(text), each.stop) for text, each in records if each.is_stopped]
-        for name in filter(rules.is_managed, applications) if stops else ():
+        if not stops:
+            return
+
+        for name in filter(rules.is_managed, applications):
             self.merge(DesiredState(name, stop=stop) for each, stop in stops if each.matches(name))
 
     def raise_timestamp(self, timestamp: int) -> None:
@@ -287,18 +295,21 @@ class DesiredStates:
         after = before.merge(record)
         if after == before:
             return
+
         key = after.key
         if key not in self._records and after.name and after.address:
             self._replicas.setdefault(after.name, []).append(after.address)
         self._records[key] = after
         if program := after.scale.subject:
             self.counts[program] = max(after.scale, self.counts.get(program, NO_CAUSE))
+
         self._changed[key] = None
         self.version += 1
         self.raise_timestamp(after.timestamp)
         if after.name and after.address in ("", self._local):
             self.affected.add(after.name)
         self.compare_with_table(key)
+
         is_new = (after.is_stopped, after.is_disabled) != (before.is_stopped, before.is_disabled)
         if is_new or overridden(before, after) is not None:
             self._news.append((before, after))

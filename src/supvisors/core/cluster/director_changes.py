@@ -59,6 +59,7 @@ class DirectorChanges:
         self._quorum = quorum
         self._table = table
         self._lease = lease
+
         #: The peers whose last heartbeat had an older record, a newer one, or came from a member.
         self._behind = NO_ADDRESSES
         self._ahead = NO_ADDRESSES
@@ -287,10 +288,12 @@ class DirectorChanges:
                 f"{host.name} is the last director, and a cluster needs one. Hint: run 'supvisors "
                 "cluster promote' for another host first"
             )
+
         membership = self._membership
         reachable = (membership.present & membership.directors) - membership.leaving
         if self._quorum.survives_without(host, reachable - membership.late):
             return ""
+
         missing = self._quorum.directors - (reachable - membership.late) - host.as_set
         unready = missing or self._quorum.directors - self._quorum.voters
         return (
@@ -302,8 +305,9 @@ class DirectorChanges:
     def _describe(self, name: str) -> Director:
         """Return a host's name, endpoint and public key, for the list of eligible masters."""
         record = self._directors.record
-        known = (each for each in (record.directors if record else ()) if each.name == name)
-        director = next(known, Director(name))
+        known = record.directors if record else ()
+        director = next((each for each in known if each.name == name), Director(name))
+
         entry = self._roster.get(name)
         return director if entry is None else replace(director, host=entry.host, port=entry.port)
 

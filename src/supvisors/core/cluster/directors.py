@@ -134,6 +134,7 @@ class Directors:
         """
         if not self.names:
             return input_
+
         match input_:
             case MasterRequest(request=request) if not self.includes(self._local):
                 text = (
@@ -143,6 +144,7 @@ class Directors:
                 )
                 self._outbox.emit(CompleteRequest(request, "FAILED", text))
                 return Wake()
+
             case CallReceived(address=address, call=call) if not self.includes(address):
                 why = (
                     f"{self._local} accepts commands only from the directors ({self.names_text}), "
@@ -150,21 +152,25 @@ class Directors:
                 )
                 self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
+
             case StreamRecordReceived(
                 address=address, record=HostLost() | HostRecovered() | DesiredState()
             ):
                 return input_ if self.includes(address) else Wake()
+
             case HeartbeatReceived(address=address, heartbeat=heartbeat) if not self.includes(
                 address
             ):
                 if _reports_on_others(address, heartbeat):
                     return replace(input_, heartbeat=_without_other_hosts(address, heartbeat))
+
             case SnapshotReceived(address=address, peer_list=filtered) if not self.includes(
                 address
             ):
                 filtered = replace(filtered, lost=(), silent=(), left_out=None, roster=())
                 filtered = replace(filtered, desired=(), locations=(), timestamp=0, rules=None)
                 return replace(input_, peer_list=filtered)
+
             case HistoryReceived(address=address, past=past) if not self._may_report_on(
                 address, past.address
             ):

@@ -75,39 +75,67 @@ def choose(
         epoch: the highest epoch seen so far.
         may_elect: whether a new epoch may start, because no expected host is still awaited.
     """
+    # A master that no other agent follows, such as one that returns from a pause, must not depose
+    # one that has followers. It does not count as a voter either.
     claims = list(_claims(me, usable))
-    followed = [claim for claim in claims if _is_followed(claim, (me, *usable))]
-    if followed:
-        alone = {claim.address for claim in claims if claim not in followed}
-        usable = [voter for voter in usable if voter.address not in alone]
-        claims = followed
+    followed_claims = [claim for claim in claims if _is_followed(claim, (me, *usable))]
+    if followed_claims:
+        unfollowed = {claim.address for claim in claims if claim not in followed_claims}
+        usable = [voter for voter in usable if voter.address not in unfollowed]
+        claims = followed_claims
+
+    # No agent follows a master whose epoch is lower than one that it has followed before.
     voters = [me, *usable]
-    candidates = {voter.address: voter.incarnation for voter in voters if voter.has_quorum}
+    lowest_epoch = max(voter.followed_epoch for voter in voters)
+    new_epoch = max(epoch, lowest_epoch) + 1
 
-    def first(votes: list[Vote]) -> Vote:
-        return min(votes, key=lambda vote: (-vote.epoch, rank(vote.address)))
-
-    floor = max(voter.followed_epoch for voter in voters)
+    # A master exists.
     if claims:
-        master = first(claims)
-        if master.epoch < floor and master.address == me.address:
-            return replace(master, epoch=max(epoch, floor) + 1)
+        master = _preferred(claims, rank)
+        if master.address == me.address and master.epoch < lowest_epoch:
+            return replace(master, epoch=new_epoch)
         if master.epoch >= me.followed_epoch:
             return master
-        if followed:
+        if followed_claims:
             return None  # The master will see our higher epoch and continue in a new one.
-    votes = [(v, vote) for v in voters if (vote := v.vote) is not None and vote.epoch >= floor]
-    here = {voter.address for voter in voters}
-    followed = [vote for v, vote in votes if v.follows and v is not me and vote.address not in here]
-    if followed:
-        return first(followed)
-    valid = [vote for _, vote in votes if candidates.get(vote.address) == vote.boot]
+
+    # A peer follows a master that is unreachable from here, as over a single broken link.
+    if distant := _unreachable_masters(me, usable, lowest_epoch):
+        return _preferred(distant, rank)
+
+    # An election is in progress.
+    candidates = {voter.address: voter.incarnation for voter in voters if voter.has_quorum}
+    votes = [voter.vote for voter in voters if voter.vote is not None]
+    valid = [
+        vote
+        for vote in votes
+        if vote.epoch >= lowest_epoch and candidates.get(vote.address) == vote.boot
+    ]
     if valid:
-        return first(valid)
+        return _preferred(valid, rank)
+
+    # This agent begins an election.
     if not may_elect or not me.has_quorum:
         return None
     address = min(candidates, key=rank)
-    return Vote(max(epoch, floor) + 1, address, candidates[address])
+    return Vote(new_epoch, address, candidates[address])
+
+
+def _preferred(votes: Sequence[Vote], rank: Rank) -> Vote:
+    """Return the vote with the highest epoch, and among those the first by rank."""
+    return min(votes, key=lambda vote: (-vote.epoch, rank(vote.address)))
+
+
+def _unreachable_masters(me: Voter, usable: Sequence[Voter], lowest_epoch: int) -> list[Vote]:
+    """Return the masters that usable peers follow, and that are not usable peers themselves."""
+    reachable = {voter.address for voter in (me, *usable)}
+
+    masters = []
+    for peer in usable:
+        vote = peer.vote
+        if peer.follows and vote and vote.epoch >= lowest_epoch and vote.address not in reachable:
+            masters.append(vote)
+    return masters
 
 
 def wins(me: Voter, usable: Sequence[Voter]) -> bool:

@@ -83,6 +83,7 @@ class Enrolment:
         self._absences = absences
         self._losses = losses
         self._probes = probes
+
         #: The endpoints of members that send heartbeats through NATS but are not in the roster.
         self._applicants: dict[str, tuple[str, int]] = {}
         self._moved: dict[str, tuple[str, int]] = {}
@@ -254,6 +255,7 @@ class Enrolment:
             return f"a cluster can have at most {ENTRIES_MAX} hosts, including removed ones"
         if peer is None and (why_not := _why_not_name(entry.name, self._names_by_normalized())):
             return why_not
+
         before = self._roster.get(entry.name)
         if peer is not None and before is not None:
             is_same = (before.host, before.port) == (entry.host, entry.port)
@@ -263,6 +265,7 @@ class Enrolment:
                     f"(port {before.port}). Hint: give that address and port to replace its key, "
                     f"choose another name, or run 'supvisors cluster remove {entry.name}' first"
                 )
+
         for other in self._roster.all():
             if shares_ports(entry, other) and not other.removed and other.name != entry.name:
                 return (

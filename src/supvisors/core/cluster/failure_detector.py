@@ -53,6 +53,7 @@ class FailureDetector:
         self._losses = losses
         self._probes = probes
         self._lease = lease
+
         #: The hosts whose loss waits for a lease renewal: since when, and their last heartbeat
         #: time.
         self._suspects: dict[Address, tuple[float, float]] = {}
@@ -74,15 +75,18 @@ class FailureDetector:
         now = self._clock.now
         wall_ns = self._clock.wall_ns
         self._checked_s = now
+
         if not has_quorum:
             self._quorum_s = None
         elif self._quorum_s is None:
             self._quorum_s = now
         master = self._leadership.master
+
         self._changed |= self._probes.outdated_targets(changed)
         if is_tick:
             self._probes.update_targets(self._changed, is_due=self._should_probe())
             self._changed = NO_ADDRESSES
+
         self._membership.set_silent_for_master(
             master.report.silent if master is not None else NO_ADDRESSES
         )
@@ -123,14 +127,19 @@ class FailureDetector:
         """
         if peer.state in ISOLATED_STATES or peer.has_left:
             return True
+
         if peer.state is not AddressState.SILENT or self._quorum_s is None:
             return False
         if self._membership.is_held:
             return False
+
         if self._probes.is_dead(peer):
             return not self._membership.is_fresh(peer)
+
+        # This agent has only just gained its quorum, so the host may still be connecting to it.
         if self._checked_s < self._quorum_s + self._limits.connect_s:
             return False
+
         # A host whose snapshot did not arrive is SILENT, even if it sends heartbeats and its
         # processes run.
         is_reachable = (
@@ -138,6 +147,7 @@ class FailureDetector:
         )
         if is_reachable or self._probes.may_be_alive(peer):
             return False
+
         return self._follower_probe_result(peer, self._follower_probe_results()) is None
 
     def is_lost(self, address: Address) -> bool:

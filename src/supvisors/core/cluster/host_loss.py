@@ -60,6 +60,7 @@ class HostLosses:
         self._clock = shared.clock
         self._publisher = shared.publisher
         self._outbox = shared.outbox
+
         self.known: dict[str, HostLost] = {}
         #: The hosts in `known`, those that sent their own snapshots, and those whose snapshots came
         #: from other peers.
@@ -71,6 +72,7 @@ class HostLosses:
         self._claimants: dict[Address, AddressSet] = {}
         #: The hosts that this agent has announced as lost. That applies again if it is elected.
         self._announced = NO_ADDRESSES
+
         #: The master whose declarations are shown, and the hosts for which they may have changed.
         self._followed_master: Address | None = None
         self._unapplied = NO_ADDRESSES
@@ -215,6 +217,7 @@ class HostLosses:
         if not master.report.unknown:
             self._asked_s = None
             return
+
         reported = self._reported.get(master.incarnation, NO_ADDRESSES)
         # The master has its own saved states of other hosts, but loads none for an absent one.
         shown = self._loaded | self._lost | (self._adopted & self._absences.absent)
@@ -222,6 +225,7 @@ class HostLosses:
         if not due:
             self._asked_s = None
             return
+
         if self._asked_s is None:
             self._asked_s = self._clock.now
         # Followers take turns, because each report goes to every agent and one is enough.
@@ -229,6 +233,7 @@ class HostLosses:
         place = before.count_in(AddressSet.below(self._addresses.local.index))
         if self._clock.now < self._asked_s + (place // REPORTER_COUNT).bit_length() * REPORT_STEP_S:
             return
+
         self._reported[master.incarnation] = reported | due
         for peer in self._addresses.of(due):
             lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
@@ -284,6 +289,7 @@ class HostLosses:
         reported = {last.address: last for last in silent}
         peers = list(self._addresses.of(self._addresses.set_of(reported) & self.unlisted))
         touched: list[Process] = []
+
         for peer in peers:
             last = reported[peer.name]
             self._adopted |= peer.as_set
@@ -294,6 +300,7 @@ class HostLosses:
                 ("address", peer.name),
             )
             touched += self._processes.replace(peer, last.processes)
+
         # An application can span these hosts, and would lack some processes after the first one.
         self._publisher.processes(list(dict.fromkeys(touched)))
         for peer in peers:
@@ -310,12 +317,14 @@ class HostLosses:
             self._outbox.emit(PublishLoss(lost))
         self.known[peer.name] = lost
         self._lost |= peer.as_set
+
         if lost.left:
             self._outbox.note("host has shut down", ("address", peer.name), code="host_shut_down")
         else:
             facts = ("address", peer.name), ("processes", _present_names(lost))
             seen = (("first_ms", peer.local_time_ms),)
             self._outbox.note("host lost", *facts, level="warn", code="host_lost", unlogged=seen)
+
         # An agent that starts after the loss, or gets a second record of it, sees no change.
         shown = {each for each in self._processes.known_to(peer) if each.is_alive_at(peer)}
         touched = self._processes.replace(peer, lost.processes)
@@ -326,6 +335,7 @@ class HostLosses:
             if process in shown:
                 self._publisher.presumed_end(process, peer)
         gone = list(dict.fromkeys(touched))
+
         self._publisher.processes(gone)
         self._publisher.loading(peer)
         self._on_loss(peer, lost, gone)

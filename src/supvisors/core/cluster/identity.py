@@ -120,6 +120,7 @@ class NameHolders:
         """Record a machine's request to use a host name, and return the decision to send back."""
         holder = self.holder(address)
         machine = claim.machine
+
         if holder is not None and not holder.is_same_host(machine):
             claims = self._claims.setdefault(address.name, {})
             now = self._clock.now
@@ -131,6 +132,7 @@ class NameHolders:
                 del claims[min(claims, key=lambda run: claims[run].received_s)]
         elif holder is not None:  # a suspended agent receives the holder's heartbeats in this form
             self._responded_s[address.name] = self._clock.now
+
         decision = self._decide(address, holder, machine)
         # A suspended agent does not learn of promotions, so it may be unable to ask the master.
         record = self._record(address.name)
@@ -193,11 +195,13 @@ class NameHolders:
         address = self._addresses.get(name)
         if address is None:
             return f"{name} is not a host of this cluster. Hint: 'supvisors status' lists the hosts"
+
         if address.state in ISOLATED_STATES:
             return (
                 f"{name} cannot be replaced while it is fenced, because fenced hosts are not "
                 f"checked for signs of life. Hint: run 'supvisors unfence {name}' first"
             )
+
         claims = filter(self._is_active, self._claims.get(name, {}).values())
         if not is_lost or not all(self._is_holder_gone(address, claim) for claim in claims):
             holder = self.holder(address)
@@ -207,6 +211,7 @@ class NameHolders:
                 "stopped responding only moments ago. Hint: shut down that supervisord or switch "
                 "its machine off, wait a few seconds, and try again"
             )
+
         self.release(name)
         return ""
 
@@ -332,6 +337,7 @@ class OwnName:
         self._membership = membership
         self._leadership = leadership
         self._holders = holders
+
         self.machine: Machine | None = None
         self.objection: NameResponse | None = None
         self._is_duplicate = False
@@ -398,6 +404,7 @@ class OwnName:
         """
         if self.machine is None:
             return
+
         before = self.objection
         self.objection = self._find_objection(self.machine)
         if self.objection is None:
@@ -405,6 +412,7 @@ class OwnName:
                 self._holders.forget_duplicates()
                 self._outbox.note("this machine now holds its host name, and joins the cluster")
             return
+
         self._is_duplicate |= self.objection.decision == "in_use"
         if before is None or before.decision != self.objection.decision:
             why = explain(self._local.name, self.objection)
@@ -430,19 +438,23 @@ class OwnName:
     def _handle_response(self, director: str, response: NameResponse) -> None:
         if self.machine is None:
             return
+
         now = self._clock.now
         is_holder = response.holder is not None and response.holder.run == self.machine.run
+
         if response.claimant.run != self.machine.run:
             # A member shows the warnings of a director, which already include this one.
             if is_holder and response.decision != "granted" and not self._directors.is_member:
                 self._against_other = response, now
             return
+
         self._is_duplicate |= self.is_suspended and response.decision == "in_use"
         if is_holder:
             self._claim_due_s = now + RECLAIM_S
         if response.is_final and response.decision == "granted":
             self._is_duplicate = False
             self._overruled = self._holders.holder(self._local)
+
         # A follower's table may be outdated, so its response counts only without a master.
         has_final = any(known.is_final for known, _ in self._responses.values())
         if response.is_final:
@@ -456,12 +468,14 @@ class OwnName:
             for director, received in self._responses.items()
             if self._is_fresh(received[1])
         }
+
         responses = [response for response, _ in self._responses.values()]
         holder = self._holders.holder(self._local)
         has_peers = self._topology is Topology.NATS or not self._addresses.is_alone
         if has_peers and holder not in (None, machine, self._overruled):
             own = self._holders.handle_claim(self._local, NameClaim(machine, self._is_duplicate))
             responses.append(replace(own, is_final=False))
+
         final = [response for response in responses if response.is_final]
         objections = [response for response in final or responses if response.decision != "granted"]
         if objections:
@@ -498,6 +512,7 @@ def explain(name: str, response: NameResponse) -> Notice:
     claimant = _describe(response.claimant, response.holder)
     problem = f"the name {name} belongs to the supervisord at {holder}"
     ignored = f"so the machine at {claimant}, which uses the same name, is ignored"
+
     if response.decision == "checking":
         return Notice(
             "name_being_checked",
@@ -505,6 +520,7 @@ def explain(name: str, response: NameResponse) -> Notice:
             "This takes a few seconds",
             item=name,
         )
+
     if response.decision == "in_use":
         return Notice(
             "name_in_use",
@@ -513,6 +529,7 @@ def explain(name: str, response: NameResponse) -> Notice:
             "or give that machine a name of its own",
             name,
         )
+
     return Notice(
         "name_holder_silent",
         f"{problem}, which does not respond but may come back, {ignored}",

@@ -70,7 +70,8 @@ class Ballots:
         for (vote, *_), group in self._groups.items():
             if voting := group & peers:
                 firsts |= voting.first()
-                named += [vote.address] if vote is not None else []
+                if vote is not None:
+                    named.append(vote.address)
         return self.all(firsts | (self._addresses.set_of(named) & peers))
 
     def _join(self, peer: Address, voter: Voter) -> None:
@@ -114,9 +115,11 @@ class Leadership:
         self._incarnation = incarnation
         self._tick_s = tick_s
         self._directors = directors
+
         self._met_s: float | None = None
         self._challenged_s: float | None = None
         self._outbox = shared.outbox
+
         self._epoch = 0
         #: The highest epoch that a non-director has followed, and the hosts whose epoch was
         #: accepted.
@@ -126,6 +129,7 @@ class Leadership:
         self._directors_epoch = 0
         #: The directors that were usable when those epochs were accepted.
         self._accepted_among = NO_ADDRESSES
+
         self.vote: Vote | None = None
         self.leads = False
         self.master: Address | None = None
@@ -223,11 +227,13 @@ class Leadership:
         # If the address lists differ, they give no common order, so candidates are ranked by name.
         alike = not usable.intersects(self._different_list)
         voters = self._ballots.sample(usable, self.vote) if alike else self._ballots.all(usable)
+
         # An agent whose supervisord is dead follows the master but cannot become master.
         is_orphaned = self._local.state is AddressState.SILENT
         may_lead = self._directors.may_lead(self._local.name) and not is_orphaned
         may_lead = may_lead and not self._roster.has_left
         me = self._me(has_quorum and may_lead)
+
         vote = None
         if self._local.state is AddressState.RUNNING or is_orphaned:
             rank: Rank = self._index if alike else str
@@ -238,6 +244,7 @@ class Leadership:
                 vote = self._resolve_rivalry(
                     replace(me, counts=reachable_count), voters, vote, rank, usable
                 )
+
         if vote != self.vote:
             self._note_vote(vote)
             self.leads = self.leads and _is_same_master(self.vote, vote)
@@ -274,11 +281,13 @@ class Leadership:
             self._challenged_s = None
             self.has_rival = False
             return chosen
+
         is_challenged = any(v.claim is not None and v.claim.epoch > own.epoch for v in voters)
         if chosen == own and not is_challenged:
             self._challenged_s = None
             self.has_rival = False
             return chosen
+
         if self._challenged_s is None:
             self._challenged_s = now
         self.has_rival = now < self._challenged_s + COUNT_TICKS * self._tick_s
@@ -304,11 +313,13 @@ class Leadership:
         if own is None or own not in claims or not rivals:
             self._met_s = None
             return chosen
+
         if self._met_s is None:
             self._met_s = now
         self.has_rival = now < self._met_s + MEETING_TICKS * self._tick_s
         if not self.has_rival:
             return chosen
+
         is_counted = now >= self._met_s + COUNT_TICKS * self._tick_s
         is_topped = any(own.epoch <= rival.epoch for rival in rivals)
         if me.leads and is_counted and is_topped:
@@ -328,35 +339,9 @@ class Leadership:
         Args:
             count: the number of usable voters, including this host if it is one.
         """
-        core = self._directors.core
-        waited = [
-            each.name
-            for each in self._addresses
-            if each.state not in SETTLED_STATES
-            if not core or each.name in core or each.is_followed
-        ]
-        if len(waited) > NAMES_MAX:
-            waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
-        can_recover = count > 0 or self._directors.may_lead(self._local.name)
-        if self.vote is None and count < quorum and can_recover and not waited:
-            return Notice(
-                "no_quorum",
-                f"no quorum: only {count} of {voter_count} hosts can be reached and {quorum} are "
-                "needed, so there is no master, and automatic starts and failover are suspended",
-                "bring the missing hosts back. If they are switched off, run 'supvisors cluster "
-                "recover' to continue without them",
-            )
-        if self.vote is None and self._directors.voters and not waited:
-            return Notice(
-                "directors_unreachable",
-                f"no master: this host cannot reach any of the {'core' if core else 'directors'} "
-                f"({', '.join(self._directors.voters)}), the hosts that can become master",
-                "check those hosts and the network",
-            )
         if self.vote is None:
-            return Notice(
-                "awaiting_hosts", f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
-            )
+            return self._why_no_vote(count, voter_count, quorum)
+
         voted = self.vote.address
         if voted == self._local.name:
             others = [a.name for a in self._addresses if self._votes_otherwise(a)]
@@ -366,12 +351,55 @@ class Leadership:
                 "for another candidate, and the two candidates have no working connection",
                 "check the network",
             )
+
+        # The others have a master, which this host cannot reach.
         if any(peer.heartbeat is not None and peer.heartbeat.follows for peer in self._addresses):
             return self.why_cut_off(voted)
+
         return Notice(
             "election_in_progress",
             f"no master: the election is in progress, and this host has voted for {voted}",
         )
+
+    def _why_no_vote(self, count: int, voter_count: int, quorum: int) -> Notice:
+        """Return why this agent has no candidate. The arguments are those of `why_no_master`."""
+        if awaited := self._awaited_hosts():
+            return Notice("awaiting_hosts", f"no master: waiting for {', '.join(awaited)}")
+
+        # `cluster recover` needs a host that can become master.
+        can_recover = count > 0 or self._directors.may_lead(self._local.name)
+        if count < quorum and can_recover:
+            return Notice(
+                "no_quorum",
+                f"no quorum: only {count} of {voter_count} hosts can be reached and {quorum} are "
+                "needed, so there is no master, and automatic starts and failover are suspended",
+                "bring the missing hosts back. If they are switched off, run 'supvisors cluster "
+                "recover' to continue without them",
+            )
+
+        if self._directors.voters:
+            role = "core" if self._directors.core else "directors"
+            return Notice(
+                "directors_unreachable",
+                f"no master: this host cannot reach any of the {role} "
+                f"({', '.join(self._directors.voters)}), the hosts that can become master",
+                "check those hosts and the network",
+            )
+
+        return Notice("awaiting_hosts", "no master: waiting for heartbeats")
+
+    def _awaited_hosts(self) -> list[str]:
+        """Return the hosts that the election waits for. A long list ends with "N more"."""
+        core = self._directors.core
+        awaited = [
+            each.name
+            for each in self._addresses
+            if each.state not in SETTLED_STATES
+            if not core or each.name in core or each.is_followed
+        ]
+        if len(awaited) > NAMES_MAX:
+            awaited[NAMES_MAX:] = [f"{len(awaited) - NAMES_MAX} more"]
+        return awaited
 
     def why_cut_off(self, master: str) -> Notice:
         """Return a message for operators about a master that only the other hosts can reach."""

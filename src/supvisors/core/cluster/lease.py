@@ -78,20 +78,24 @@ class Lease:
         self._outbox = shared.outbox
         self._own = shared.addresses.local.name, incarnation
         self._rank = rank
+
         self._departing: Collection[str] = ()
         self._resigned: Collection[Vote] = ()
         self._in_flight: _Operation | None = None
         self._count = 0
+
         self._revision = 0
         self._highest = 0
         #: The revision may be outdated: nothing was read yet, or a write's outcome is unknown.
         self._is_unsure = True
         #: The token that this agent holds or has written without confirming it yet, or None.
         self._token: int | None = None
+
         self._next_s = NEVER
         #: When the last operation that revealed the key's value was sent.
         self._known_s = NEVER
         self._is_renewal_urgent = False
+
         self.held: Vote | None = None
         self.seen: LeaseValue | None = None
         self.seen_s = NEVER
@@ -146,6 +150,7 @@ class Lease:
         self._resigned = resigned
         self._highest = max(self._highest, epoch)
         may_hold = may_hold and not self.excludes_us
+
         if self.has_expired:
             self._step_down("the master lease was not renewed in time")
         elif self._token is not None and not may_hold:
@@ -154,11 +159,13 @@ class Lease:
             self._step_down("another host acquired a newer master lease")
             self._is_unsure = True  # it may have done so in a new bucket, with our revision
             self._next_s = now
+
         if self._in_flight is not None and now >= self._in_flight.sent_s + RESPONSE_TIMEOUT_S:
             self._in_flight = None
             self._is_unsure = True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
             self._is_unsure = True
+
         if self._in_flight is None and now >= self._next_operation_s(may_hold):
             self._operate(may_hold)
         self._set_due(may_hold)
@@ -283,10 +290,12 @@ class Lease:
         if (revision, value) != (self._revision, self.seen) or is_in_doubt:
             self.seen_s = self._clock.now
         self._known_s = sent_s
+
         if value is None and self.seen is not None:
             self._outbox.note(
                 "master lease not found; its NATS bucket was deleted or recreated", level="warn"
             )
+
         self._revision = revision
         self.seen = value
         self._is_unsure = False

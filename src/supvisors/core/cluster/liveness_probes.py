@@ -142,6 +142,7 @@ class LivenessProbes:
         probe = self._known.setdefault(report.address, _ProbeState())
         before = probe.last
         was_gone = probe.gone_s > NEVER
+
         match report.answer:
             case "lives":
                 probe.alive_s = self._clock.now
@@ -152,6 +153,7 @@ class LivenessProbes:
                 probe.gone_s = self._clock.now
             case "silent":
                 return
+
         if was_gone != (report.answer == "gone") or (report.answer == "lives" and before != report):
             self._outbox.note(
                 "liveness probe of a host's supervisord returned a new result",

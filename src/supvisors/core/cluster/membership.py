@@ -108,6 +108,7 @@ class Membership(Reachability):
         self._probes = probes
         self._publisher = shared.publisher
         self._outbox = shared.outbox
+
         self.fences = Fences()
         self._expiries = Deadlines()
         self._away = NO_ADDRESSES
@@ -116,16 +117,19 @@ class Membership(Reachability):
         self.leaving = NO_ADDRESSES
         self.reporting_probes = NO_ADDRESSES
         self.departing = NO_ADDRESSES
+
         self.start_s = 0.0
         # While a large cluster starts, members' snapshots can be late although their heartbeats are
         # on time.
         patience_s = limits.synchro_timeout_s if directors.has_members else 0.0
         self.list_timeout_s = max(limits.connect_s, patience_s)
+
         #: Until when timeouts are suspended, and when a mass silence may suspend them again (None
         #: without NATS).
         self._held_s = NEVER
         self._mass_s: float | None = None
         self._is_held_by_backlog = False
+
         self.dropped: dict[str, int] = {}
         self.dropped_s: dict[str, float] = {}
         self.assembled = False
@@ -265,6 +269,7 @@ class Membership(Reachability):
             return False
         if address is not self._local:
             self._review(address)
+
         self._outbox.note(
             "host state changed",
             ("address", address.name),
@@ -299,6 +304,7 @@ class Membership(Reachability):
         live = peer.liveness
         stream = peer.stream
         is_loaded = stream.loaded_incarnation == peer.incarnation and not stream.has_gap
+
         if (
             last is None
             or not (is_loaded if peer.state is AddressState.RUNNING else peer.is_queued)
@@ -308,6 +314,7 @@ class Membership(Reachability):
             or not heartbeat.repeats(last)
         ):
             return False
+
         peer.set_times(received.remote_ms, received.local_ms)
         peer.heartbeat = heartbeat
         live.received_s = self._clock.now
@@ -326,11 +333,14 @@ class Membership(Reachability):
             peer, heartbeat
         ):
             return
+
+        # The peer has fenced this host, which isolates the two from each other.
         if self._fences_us(heartbeat):
             peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
             self.dropped_s[peer.name] = self._clock.now
             self.step(peer, AddressTrigger.FENCED_BY_PEER)
             return
+
         self._remember(peer, received, heartbeat)
         self._merge(peer, heartbeat.fences)
         self._absences.merge(heartbeat.absences)
@@ -381,6 +391,7 @@ class Membership(Reachability):
         limits = self._limits
         in_state = self._addresses.in_state
         self._hold_on_mass_silence()
+
         if not self.is_held:
             doubted = in_state(AddressState.RUNNING) & self.late
             if unknown := in_state(AddressState.UNKNOWN):
@@ -389,10 +400,12 @@ class Membership(Reachability):
             for peer in self._addresses.of(due):
                 self._check_peer(peer, now)
                 self._review(peer)
+
         assembled_s = self.start_s + limits.synchro_timeout_s
         if not self.assembled and in_state(AddressState.CHECKING) & self._addresses.others:
             assembled_s += SNAPSHOTS_WAIT_S
         self.assembled = self.assembled or now >= assembled_s or self._has_met_all()
+
         dues = [self._expiries.next_s, None if self.assembled else assembled_s]
         if self.is_held:
             dues[0] = None if self.is_nats_down else self._held_s
@@ -427,9 +440,11 @@ class Membership(Reachability):
         limit_s = self._limits.connect_s
         if self.is_held or not self._may_hold():
             return
+
         connected = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
         late = (connected & self.late) - self.relayed
         count = len(late) if late - self.presumed_alive else 0  # once the first one is due
+
         if self._are_many(count):
             self._held_s = now + limit_s
             self._mass_s = now + 3 * limit_s
@@ -521,6 +536,7 @@ class Membership(Reachability):
         now = self._clock.now
         live = peer.liveness
         peer.set_times(received.remote_ms, received.local_ms)
+
         if received.incarnation != peer.incarnation:
             if peer.incarnation:
                 self._outbox.note(
@@ -534,9 +550,11 @@ class Membership(Reachability):
             if received.incarnation == peer.stream.loaded_incarnation:
                 # Delayed heartbeats of a dead agent made the bus discard this snapshot's position.
                 peer.stream.invalidate()
+
         if heartbeat.orphaned and now >= live.received_s + self._limits.inactivity_s:
             # It stays SILENT, so no state change would trigger a new snapshot.
             peer.stream.invalidate()
+
         self._absences.compare(peer, heartbeat.absences_sum)
         peer.incarnation = received.incarnation
         peer.heartbeat = heartbeat
@@ -545,9 +563,11 @@ class Membership(Reachability):
         live.received_s = now
         live.relay = None
         live.is_abandoned = False
+
         self._read_report(peer, heartbeat)
         if self._local not in peer.report.unreachable:
             live.reaches_us_s = now
+
         self.needs_long_form = self.needs_long_form.with_member(
             peer, self._differs(peer, heartbeat)
         )
@@ -677,8 +697,10 @@ class Membership(Reachability):
         now = self._clock.now
         if now < peer.liveness.grace_s:
             return
+
         if self.is_shared(peer):
             peer.liveness.shared_s = now
+
         relay = self.find_relay(peer)
         if relay is not None:
             if (
@@ -727,6 +749,7 @@ class Membership(Reachability):
         now = self._clock.now
         limits = self._limits
         live = peer.liveness
+
         match peer.state:
             case AddressState.UNKNOWN:
                 return self._first_heartbeat_due_s(peer)

@@ -35,6 +35,8 @@ def report_of(
             AddressSet.parse(sets.unknown) & others,
             1 + len(others - unreachable),
         )
+
+    # The long form names the hosts, because the two address lists may differ.
     reachable = addresses.set_of(heartbeat.reachable)
     return PeerReport(
         others - reachable,

@@ -48,7 +48,7 @@ PART_LENGTH: Final = 10_000
 RESULT_LENGTH_MAX: Final = 400_000
 
 #: A callback that receives the result of a call.
-Outcome = Callable[[CallResult], None]
+ResultHandler = Callable[[CallResult], None]
 
 
 def ignore_result(_result: CallResult) -> None:
@@ -74,7 +74,7 @@ class _Pending:
 
     address: Address
     deadline_s: float
-    outcome: Outcome
+    on_result: ResultHandler
     is_read: bool
     call: Call | None = None
     patience_s: int = TIMEOUT_S
@@ -137,7 +137,7 @@ class PeerCalls:
         action: RpcAction,
         namespec: str,
         argument: str,
-        outcome: Outcome,
+        on_result: ResultHandler,
         leader: Vote | None = None,
         *,
         cause: ProcessCause = BY_NOTHING,
@@ -147,7 +147,7 @@ class PeerCalls:
         patience_s: int = TIMEOUT_S,
         is_void: Callable[[], bool] = _never,
     ) -> None:
-        """Run an action on a host, which may be the local one, and call `outcome` exactly once.
+        """Run an action on a host, which may be the local one, and call `on_result` exactly once.
 
         Args:
             leader: this agent's claim as master, or None for an operator's command.
@@ -159,16 +159,19 @@ class PeerCalls:
         pending = _Pending(
             address,
             self._clock.now + patience_s,
-            outcome,
+            on_result,
             action in READS,
             patience_s=patience_s,
             is_void=is_void,
         )
+
         first_s = pending.deadline_s if address is self._local else self._retry_s
         self._due_s = min(self._due_s, first_s) if self._pending else first_s
         self._pending[number] = pending
         self._waiting[address] += 1
-        self.load += self._waiting[address] <= LOAD_PER_ADDRESS
+        if self._waiting[address] <= LOAD_PER_ADDRESS:
+            self.load += 1
+
         self._outbox.note(
             "command sent",
             ("address", address.name),
@@ -179,9 +182,11 @@ class PeerCalls:
             ("id", number),
             level="debug" if pending.is_read else "info",
         )
+
         if address is self._local:
             self._outbox.emit(RunLocal(number, action, namespec, argument, cause, run))
             return
+
         pending.call = Call(
             number,
             action,
@@ -256,10 +261,12 @@ class PeerCalls:
         """
         if self._clock.now < self._due_s:
             return
+
         for number, pending in list(self._pending.items()):
             leader = pending.call.leader if pending.call is not None else None
             if leader is not None and is_over is not None and is_over(leader):
                 pending.retry_s = FOREVER_S
+
             if self._clock.now >= pending.deadline_s:
                 where = pending.address.name
                 text = f"{where} did not respond within {pending.patience_s} s: "
@@ -282,6 +289,7 @@ class PeerCalls:
         assert pending.call is not None, "calls to the local supervisord are never retried"
         address = pending.address
         pending.retry_s = self._retry_s
+
         if pending.is_refused:
             del self._pending[number]
             again = self.new_id()
@@ -293,6 +301,7 @@ class PeerCalls:
             )
             pending.is_refused = False
             self._pending[again] = pending
+
         self._send(address, pending.call)
 
     # --- incoming calls --------------------------------------------------------------------
@@ -310,6 +319,7 @@ class PeerCalls:
             if known is not None:
                 self._send_result(peer.name, known)
             return False
+
         why_not = self._why_not(peer, call, followed_vote)
         if call.action not in READS:
             self._remember(call.call_id, None)
@@ -318,6 +328,7 @@ class PeerCalls:
             text = f"{self._local.name} rejected the command: {why_not}"
             self.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
             return False
+
         self._outbox.note(
             "command received",
             ("by", peer.name),
@@ -359,9 +370,11 @@ class PeerCalls:
             return f"it does not see the sender, {peer.name}, as RUNNING"
         if call.agent_boot != self._incarnation:
             return "its agent has restarted since the command was sent"
+
         sent_s = dict(self._heartbeats).get(call.heartbeat)
         if sent_s is None or self._clock.now > sent_s + call.timeout_s:
             return "the command arrived after its deadline"
+
         if call.leader is not None and call.leader != followed_vote:
             known = (
                 (f"its master is {followed_vote.address} (epoch {followed_vote.epoch})")
@@ -388,7 +401,7 @@ class PeerCalls:
         if response.fault and not pending.is_read:
             facts = ("address", pending.address.name), ("id", response.call_id)
             self._outbox.note("command failed", *facts, ("why", response.text), level="warn")
-        pending.outcome(response)
+        pending.on_result(response)
 
 
 def _last_heartbeat(address: Address) -> int:

@@ -61,17 +61,20 @@ class Reachability:
         self._late_s = PROBE_TICKS * tick_s
         self._inactivity_s = inactivity_s
         self._steady_s = min(self._late_s, inactivity_s)
+
         self._steady: OrderedDict[Address, None] = OrderedDict()
         self._reviews = Deadlines()
         self._unreachable_from = ReportIndex()
         self._late_at = ReportIndex()
         self._unlisted_at = ReportIndex()
+
         self._roles = directors
         self.directors = (
             shared.addresses.set_of(directors.names) if directors.names else EVERY_ADDRESS
         )
         self.core = shared.addresses.set_of(directors.core)
         self.observers = self.directors if directors.has_members else EVERY_ADDRESS
+
         self.usable = NO_ADDRESSES
         self.presumed_alive = NO_ADDRESSES
         self.late = NO_ADDRESSES
@@ -109,12 +112,14 @@ class Reachability:
         inactive_s = live.received_s + self._inactivity_s
         one_way_s = live.reaches_us_s + self._inactivity_s
         settled_s = live.renewed_s + self._late_s
+
         runs = peer.state is AddressState.RUNNING
         is_usable = runs and now < inactive_s and now < one_way_s
         is_presumed_alive = peer.state not in ISOLATED_STATES and (
             now < inactive_s or now < live.grace_s
         )
         is_renewed = runs and not is_usable and now < settled_s
+
         self.usable = self.usable.with_member(peer, is_usable)
         self.presumed_alive = self.presumed_alive.with_member(peer, is_presumed_alive)
         self.late = self.late.with_member(peer, now >= late_s)
@@ -122,6 +127,8 @@ class Reachability:
         self.orphaned = self.orphaned.with_member(peer, peer.is_orphaned)
         self.present = self.present.with_member(peer, is_usable or is_renewed)
         self._changed |= peer.as_set
+
+        # A peer whose heartbeats are on time needs no deadline of its own.
         is_one_way = (
             live.reaches_us_s != live.received_s or self._addresses.local in peer.report.unreachable
         )
@@ -131,6 +138,7 @@ class Reachability:
             self._steady.move_to_end(peer)
         elif not is_steady:
             self._steady.pop(peer, None)
+
         times = (
             () if peer in self._steady else (late_s, inactive_s, one_way_s, settled_s, live.grace_s)
         )

@@ -106,6 +106,7 @@ class Roster:
             for entry in self._entries.values()
             if not entry.stamp
         }
+
         free = 1 + max((entry.slot for entry in self._entries.values()), default=-1)
         for entry in entries:
             before = self._entries.get(entry.name)

@@ -68,16 +68,20 @@ class Hosts:
         follows = self._follows(address)
         state = self._state(address)
         is_reporting = state is HostState.REPORTING
+
+        # A host that reports is only late while it has yet to follow a new master.
         unfollowed_s = self._lasting_s(self._unfollowed_since_s, name, is_reporting and not follows)
         if 0.0 <= unfollowed_s < FOLLOW_TIMEOUT_S:
             state = HostState.LATE
         orphaned_s = self._lasting_s(self._orphaned_since_s, name, address.is_orphaned)
+
         is_available = (
             address.state is AddressState.RUNNING
             and address.liveness.relay is None
             and not (address.is_leaving or address.stall)
         )
         is_present = state in (HostState.REPORTING, HostState.LATE)
+
         entry = self._coordinator.roster.get(name)
         received_s = address.liveness.received_s
         host = Host(
@@ -98,6 +102,7 @@ class Hosts:
             cut_from=self._cut_from(address),
             has_guard=is_reporting and self._has_guard(address),
         )
+
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(
             address, not (is_stable or address.is_queued) or bool(host.cut_from)
@@ -204,21 +209,26 @@ class Hosts:
         detector = coordinator.detector
         if address is self._addresses.local:
             return HostState.LATE if address.stream.boot is None else HostState.REPORTING
+
         loss = coordinator.losses.known.get(address.name)
         is_gone = address.state is AddressState.SILENT or address.state in ISOLATED_STATES
         # Only the master probes every host, so only it can confirm a loss before acting on it.
         if loss and (detector.is_lost(address) if coordinator.leadership.leads else is_gone):
             return HostState.SHUT_DOWN if loss.left else HostState.LOST
+
         is_leaving = address.heartbeat is not None and address.heartbeat.leaving is not None
         if not is_leaving and not detector.is_in_doubt(address):
             return HostState.REPORTING
         if not is_gone:
             return HostState.LATE
+
+        # It is silent here, but others reach it, or its supervisord responds to probes.
         is_alive = coordinator.membership.runs_for_others(address) or any(
             away.address == address.name and away.agent for away in detector.known_away()
         )
         if is_alive or coordinator.leadership.master is None:
             return HostState.UNREACHABLE
+
         if address in coordinator.losses.unlisted and not self._needs_loss_record(address):
             is_absent = coordinator.absences.is_absent(address.name)
             return HostState.SHUT_DOWN if is_absent else HostState.LOST
@@ -243,15 +253,18 @@ class Hosts:
         losses = self._coordinator.losses
         if not losses.unlisted.intersects(silent):
             return
+
         unknown = self._addresses.of(losses.unlisted & silent)
         infos: dict[str, dict[str, ProcessInfo]] = {
             address.name: {} for address in unknown if self._needs_loss_record(address)
         }
-        for record in self._table if infos else ():
-            if isinstance(record, Assignment):
-                for run in (record.run, *record.others):
+        if infos:
+            assignments = (record for record in self._table if isinstance(record, Assignment))
+            for assignment in assignments:
+                for run in (assignment.run, *assignment.others):
                     if run.address in infos and run.is_alive and run.phase is not Phase.PENDING:
-                        infos[run.address][record.namespec] = _info(record, run)
+                        infos[run.address][assignment.namespec] = _info(assignment, run)
+
         records = []
         for name, processes in infos.items():
             host = self._record(name)

@@ -81,9 +81,11 @@ def _reconcile_job(
     desired = slot.desired
     rule = ApplicationRule(starting_strategy=application.rule.starting_strategy)
     alone = Application(ApplicationRecord(application.record.name), rule, (), is_managed=False)
+
     requests = _requests(desired, application.record.job(slot.namespec).start)
     home = next((each.slot.home for each in services if each.slot.home), None)
     slot = observe(cluster, alone, replace(slot, desired=requests, home=home))
+
     start = max(requests.start, requests.restart)
     if slot.live_runs:
         status = None
@@ -95,6 +97,7 @@ def _reconcile_job(
         status = Status(State.WAITING, Reason.EARLIER_PROGRAM, awaited.slot.namespec, start)
     else:
         status = None
+
     if status is None:
         (outcome,) = reconcile(cluster, replace(alone, slots=(slot,))).outcomes
     else:

@@ -107,12 +107,14 @@ class ControlLoop:
         self._table = table
         self._hosts = hosts
         self._slots = slots
+
         self._groups: defaultdict[str, _Group] = defaultdict(_Group)
         self._programs: dict[str, dict[str, SlotOutcome]] = {}
         self._queue: list[tuple[_Activity, str]] = []
         self._is_queue_sorted = True
         self._deadlines: list[tuple[float, Key]] = []
         self._busy: dict[_Activity, dict[str, None]] = {}
+
         #: By host: the slots whose runs are there, and those of them that are pending.
         self._on_host: defaultdict[str, dict[Key, None]] = defaultdict(dict)
         self._pending: dict[str, dict[Key, RunRecord]] = {}
@@ -129,6 +131,7 @@ class ControlLoop:
         self._reserved: defaultdict[str, dict[Key, int]] = defaultdict(dict)
         #: The colocated applications whose status can change with the loading of any host.
         self._unplaced: dict[str, None] = {}
+
         self._endings: list[Cause] = []
         self._changed: dict[Key, SlotOutcome] = {}
         self.may_act = False
@@ -284,8 +287,9 @@ class ControlLoop:
     def mark_host(self, name: str) -> None:
         """Mark the programs that have a run on a host, or could have one, for re-evaluation."""
         address = self._addresses.get(name)
-        for process in self._processes.known_to(address) if address is not None else ():
-            self.mark(self._slots.key_at(process.namespec, name))
+        if address is not None:
+            for process in self._processes.known_to(address):
+                self.mark(self._slots.key_at(process.namespec, name))
         for namespec in self._reports.of_host(name):  # the host may no longer have the program
             self.mark(self._slots.key_at(namespec, name))
         for key in (*self._on_host.get(name, ()), *self._awaiting.get(name, ())):
@@ -297,16 +301,21 @@ class ControlLoop:
         address = self._addresses.get(name)
         if address is None:
             return
+
         pending = self._pending.get(name, {})
         planned = list(self._reserved[name].values())
         for _, namespec, _ in pending:
             due = self._processes.find(namespec)
             if due is not None and due.managed and not due.is_alive_at(address):
                 planned.append(due.rule.expected_loading)
+
         before = self._hosts.set_load(address, len(pending), planned)
         low, high = sorted((before, self._hosts.get(name).loading))
-        for application in self._unplaced if low < high else ():
-            self._enqueue(application)
+        if low < high:
+            for application in self._unplaced:
+                self._enqueue(application)
+
+        # The host has crossed the loading at which these programs would no longer fit.
         for needed, keys in self._placed_by_load.items():
             if low + needed <= LOADING_MAX < high + needed:
                 for process in self._processes.known_to(address):
@@ -338,16 +347,20 @@ class ControlLoop:
             _, key = heapq.heappop(self._deadlines)
             self.mark(key)
             self._enqueue(application_of(key[1]))  # even if that slot has been removed
+
         if self.requirements.index.applications:
             self._update_requirements()
+
         if not self._is_queue_sorted:
             self._queue = sorted((self._queue_order(name), name) for _, name in self._queue)
             self._is_queue_sorted = True
+
         budget = SLOTS_PER_ITERATION
         while (self._queue or self._release_throttled()) and budget > 0:
             _, name = heapq.heappop(self._queue)
             self._groups[name].is_queued = False
             budget -= 1 + self._evaluate(name, conciliation)
+
         changed = list(self._changed.values())
         self._changed = {}
         return changed
@@ -378,9 +391,12 @@ class ControlLoop:
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
         application = self.application(name, sorted([*dirty, *self._sample(name, dirty, None)]))
         result = reconcile_with_jobs(cluster, application)
+
+        # A change of the record can affect every slot, so a sample is not enough.
         if result.record != application.record:
             application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
             result = reconcile_with_jobs(cluster, application)
+
         has_changed = False
         for outcome in result.outcomes:
             key = outcome.slot.key
@@ -391,8 +407,9 @@ class ControlLoop:
 
     def _confirm_standings(self, name: str, keys: Iterable[Key]) -> None:
         """Pass on the new outcomes of an application's slots, if an entry names the application."""
-        for key in keys if name in self.requirements.index.applications else ():
-            self._update_standing(key, self.get(key))
+        if name in self.requirements.index.applications:
+            for key in keys:
+                self._update_standing(key, self.get(key))
 
     def _update_standing(self, key: Key, outcome: SlotOutcome | None) -> bool:
         """Pass on the outcome of a required slot; return whether an entry has changed."""
@@ -577,11 +594,13 @@ class ControlLoop:
             self._awaiting[outcome.own_status.subject][key] = None
         if outcome is not None and _depends_on_load(outcome):
             self._placed_by_load[outcome.slot.rule.expected_loading].add(key)
+
         reserving = self._update_reservation(previous, outcome)
         before = _runs(previous)
         after = _runs(outcome)
         if before == after and not reserving:
             return
+
         for run in before:
             self._on_host[run.address].pop(key, None)
             pending = self._pending.get(run.address, {})
@@ -591,6 +610,7 @@ class ControlLoop:
             self._on_host[run.address][key] = None
             if run.phase is Phase.PENDING:
                 self._pending.setdefault(run.address, {})[key] = run
+
         for name in sorted({*reserving, *(run.address for run in (*before, *after))}):
             self.update_load(name)
 
@@ -613,9 +633,11 @@ class ControlLoop:
         group = self._groups[name]
         statuses = [outcome.status for outcome in self.samples(name)]
         self._note_dependencies(name, application, statuses)
+
         activities = set(filter(None, (self._activity(application, each) for each in statuses)))
         if activities == group.activities:
             return
+
         for activity in group.activities - activities:
             del self._busy[activity][name]
             if not self._busy[activity]:
@@ -626,6 +648,7 @@ class ControlLoop:
                     if sequence > activity[1]:
                         self._enqueue(other)
             self._busy.setdefault(activity, {})[name] = None
+
         group.activities = frozenset(activities)
         for other in group.held_up:
             self._enqueue(other)
@@ -752,6 +775,7 @@ def class_of(outcome: SlotOutcome) -> Hashable:
     rule = slot.rule
     assignment = slot.assignment
     run = slot.run
+
     return (
         (rule.start_sequence, slot.stop_order, rule.required, rule.wait_exit, slot.replica != ""),
         (rule.starting_failure_strategy, rule.running_failure_strategy, slot.requires_depth),

@@ -49,11 +49,13 @@ class RequirementTracker:
         self._reports = shared.reports
         self._slots = slots
         self._outcomes_of = outcomes_of
+
         self._rules = self._processes.rules
         self.index = Requirements(self._processes.program_rule, self._processes.rule_of)
         self.changed: dict[Key, None] = {}
         self._followed: set[str] = set()
         self._has_new_dependents = False
+
         #: By entry, the slots whose status depends on it now. A running dependent is not listed.
         self._due: defaultdict[str, dict[Key, None]] = defaultdict(dict)
         #: The entries that a liveness check or a memory limit depends on.
@@ -131,15 +133,18 @@ class RequirementTracker:
         _, namespec, replica = key
         process = self._processes.find(namespec)
         address = self._addresses.get(replica)
+
         processes = {}
         exists = process is not None and (not replica or address in process.infos)
         if process is not None and exists:
             hosts = process.alive if address is None else [address]
             processes = {a.name: self._on_host(process, a) for a in hosts if _is_awake(process, a)}
+
         if outcome is None or not self._slots.is_managed(application_of(namespec)):
             is_queued = outcome is not None and outcome.status.state in IN_PROGRESS
             default = Standing.QUEUED if is_queued else Standing.DOWN
             return max(processes.values(), default=default) if exists else None
+
         if outcome.status.reason is Reason.PROGRAM_REMOVED:
             return None
         return slot_standing(self._slots.cluster(may_act=False), outcome, processes)
@@ -164,9 +169,12 @@ class RequirementTracker:
 
     def unmet_for_liveness(self, address: Address) -> tuple[str, ...]:
         """Return a host's programs with a liveness check or memory limit, and an unmet entry."""
+        if not self._guarding:
+            return ()
+
         return tuple(
             process.namespec
-            for process in (self._processes.known_to(address) if self._guarding else ())
+            for process in self._processes.known_to(address)
             if (process.rule.liveness is not None or process.rule.memory_limit_bytes)
             and self.is_unmet(process.namespec)
         )
@@ -197,6 +205,7 @@ class RequirementTracker:
             if any(self._slots.slot(slot_key(each.namespec)).desired.is_surplus for each in found):
                 return "is scaled down"
             return "is not configured on any known host"
+
         state = process.status.state.name
         if not process.alive and self._slots.slot(slot_key(name)).desired.is_disabled:
             state += " and disabled"
@@ -207,6 +216,7 @@ class RequirementTracker:
                 state += f" ({report.run.health.name}: {report.run.health_reason})"
             elif host is not None and not host.accepts_starts:
                 state += f" according to the last report of {address.name}"
+
         return f"is {state}" if name == entry else f"is not ready: {name} is {state}"
 
 

@@ -72,6 +72,7 @@ class Slots:
         self._desired = desired
         self._starting = starting
         self._conciliation = conciliation
+
         self._candidates: dict[str, tuple[str, ...]] = {}
         #: For each program with `#` or `@` that has been evaluated, the selected host or ''.
         self._selected: dict[str, str] = {}
@@ -80,6 +81,7 @@ class Slots:
         self._ordered: tuple[str, ...] | None = None
         self._labelled: dict[str, tuple[str, ...]] | None = None
         self._has_shifted = False
+
         self.hosts = hosts
         self.ending: Cause | None = None
         self.inherited_s: float | None = None
@@ -158,12 +160,16 @@ class Slots:
             own = max(each.generation for each in records if each.key[1:] == key[1:])
             latest = self._desired.of_slot(namespec, replica, extra).generation
             return replica != "" and 0 < latest <= max(own, served)
+
+        # The key must match the rule: a replica for `each`, and no replica otherwise.
         if self._processes.program_rule(namespec).single == bool(replica):
             return False
+
         if self._table.get(key) is not None:
             return True
         if not replica:
             return self._processes.find(namespec) is not None
+
         report = self._reports_of(key).get(replica)
         if self._has(namespec, replica):
             return report is not None or self.is_allowed(namespec, replica)
@@ -179,11 +185,13 @@ class Slots:
         assignment = self.assignment(key)
         address = self._addresses.get(assignment.run.address) if assignment is not None else None
         info = process.infos.get(address) if process is not None and address is not None else None
+
         stop_wait_s = (info.timing if info is not None else DEFAULT_TIMING).stopwaitsecs
         candidates = self._replica_candidates(namespec, replica) if replica else self._all(namespec)
         reports = self._reports_of(key)
         if process is not None and process.rule.self_fence:
             stop_wait_s = self._longest_stop_s(process, (*candidates, *reports), stop_wait_s)
+
         slot = Slot(
             namespec,
             replica,
@@ -200,6 +208,7 @@ class Slots:
             excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
         )
         slot = self._with_update(slot)
+
         if not slot.rule.has_failover:
             return slot
         infos = chain([info], (self._processes.info_at(namespec, name) for name in candidates))

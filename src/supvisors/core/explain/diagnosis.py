@@ -56,6 +56,7 @@ def diagnose(
     yield from map(Finding, coordinator.own_name.warnings())
     if coordinator.own_name.is_suspended:
         return
+
     if coordinator.roster.has_left:
         yield Finding(
             Notice(
@@ -68,12 +69,14 @@ def diagnose(
             )
         )
         return
+
     if coordinator.leadership.master is None:
         yield _no_master(coordinator)
     elif not (coordinator.directors.is_member or coordinator.has_quorum):
         reason = "the master cannot reach enough hosts, so it starts nothing"
         title = "The cluster has no quorum"
         yield Finding(None, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
+
     if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
         yield from _about_peers(coordinator, digests, drained, now)
 
@@ -109,6 +112,7 @@ def _about_peers(
     absences = coordinator.absences
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
     agents = {agent.address: agent for agent in coordinator.detector.known_away() if agent.agent}
+
     for peer in membership.peers:
         if peer.state is AddressState.RUNNING:
             ours = _comparable(peer, coordinator, digests)
@@ -121,6 +125,7 @@ def _about_peers(
             found = _about_missing(peer, membership, absences, now, may_leave=may_leave)
             yield from map(_abandoned, found) if peer.liveness.is_abandoned else found
         yield from map(Finding, _reported_by(peer))
+
     for name, why_not in coordinator.enrolment.rejected.items():
         yield Finding(
             Notice(
@@ -129,6 +134,7 @@ def _about_peers(
                 item=name,
             )
         )
+
     for name, count in sorted(membership.dropped.items()):
         if now >= membership.dropped_s[name] + RECENT_S:
             continue
@@ -170,14 +176,17 @@ def why_no_master(coordinator: Coordinator) -> Notice:
     """Return why this host has no master, and what an operator can do about it."""
     if coordinator.own_name.is_suspended:
         return next(coordinator.own_name.warnings())
+
     membership = coordinator.membership
     lease = coordinator.lease
+
     if membership.is_nats_down:
         return Notice(
             "no_nats_server",
             "no master: no NATS server responds, so automatic starts and failover are suspended",
             "check the NATS servers and the network",
         )
+
     if coordinator.awaits_roster and coordinator.quorum.may_elect(membership.present):
         return Notice(
             "roster_lost",
@@ -187,8 +196,10 @@ def why_no_master(coordinator: Coordinator) -> Notice:
             "then run 'supervisorctl restart supvisors'. If those hosts are gone for good, run "
             "'supvisors cluster recover'",
         )
+
     if coordinator.directors.is_member:
         return _why_member_has_no_master(coordinator)
+
     if lease is not None and lease.seen is not None and lease.excludes_us:
         return Notice(
             "not_a_director",
@@ -197,11 +208,13 @@ def why_no_master(coordinator: Coordinator) -> Notice:
             "run 'supvisors cluster promote' for this host on one of them. If they are all lost "
             "for good, run 'supvisors cluster recover' here",
         )
+
     if lease is None or not coordinator.has_quorum or not membership.assembled:
         voters = coordinator.quorum.voters
         size = coordinator.quorum.size
         count = membership.present.count_in(voters)
         return coordinator.leadership.why_no_master(count, len(voters), size)
+
     if lease.seen is not None and lease.seen.holder:
         return Notice(
             "lease_not_expired",
@@ -209,6 +222,7 @@ def why_no_master(coordinator: Coordinator) -> Notice:
             f"{TTL_S:.0f} s after the old master last renewed its lease in NATS, provided that a "
             "majority of the NATS servers respond",
         )
+
     return Notice(
         "lease_not_held",
         "no master: no host holds the master lease",
@@ -221,6 +235,7 @@ def _why_member_has_no_master(coordinator: Coordinator) -> Notice:
     for peer in filter(membership.is_usable, membership.peers):
         if peer.heartbeat is not None and peer.heartbeat.follows and peer.heartbeat.vote:
             return coordinator.leadership.why_cut_off(peer.heartbeat.vote.address)
+
     if membership.usable:
         return Notice(
             "directors_without_master",
@@ -228,6 +243,7 @@ def _why_member_has_no_master(coordinator: Coordinator) -> Notice:
             "master",
             "run 'supvisors status' on one of them to see why",
         )
+
     names = coordinator.directors.names_text
     return Notice(
         "directors_unreachable",
@@ -289,6 +305,7 @@ def _about_running(
             "arrive here",
             f"check the network from this host to {peer.name}",
         )
+
     ahead_ms = peer.ahead_ms
     if ahead_ms > AHEAD_MS or ahead_ms < -BEHIND_MS:
         side = "ahead of" if ahead_ms > 0 else "behind"
@@ -297,6 +314,7 @@ def _about_running(
             f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock",
             "synchronise both clocks with the same time server",
         )
+
     if peer.heartbeat is not None:
         yield from _differences(peer.name, peer.heartbeat.digests, digests)
         for fence in peer.heartbeat.fences:
@@ -321,6 +339,7 @@ def _about_missing(
             f"{format_duration(now - peer.liveness.unknown_s)} ago"
         )
     mark_absent = action(f"Mark {name} as switched off", "absent", name=name)
+
     match peer.state:
         case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
             warning = Notice(
@@ -329,8 +348,10 @@ def _about_missing(
                 f"run 'supvisors unfence' with this host's name on {name}",
             )
             yield _host_down(name, "isolated", warning, str(warning))
+
         case AddressState.ISOLATING | AddressState.ISOLATED:
             yield _about_fenced(peer, membership)
+
         case AddressState.CHECKING:
             since = format_duration(now - peer.liveness.checking_s)
             warning = Notice(
@@ -343,6 +364,7 @@ def _about_missing(
             yield Finding(
                 warning, cause, f"host:{name}", title, str(warning), HealthLevel.PROGRESSING
             )
+
         case _ if absences.has_left(name) and not may_leave:
             warning = Notice(
                 "host_shut_down",
@@ -352,6 +374,7 @@ def _about_missing(
             )
             reason = "its supervisord was shut down. Start it again, unless it is meant to stay off"
             yield _host_down(name, "down", warning, reason, mark_absent)
+
         case _ if not absences.is_absent(name):
             check = "that the host, its supervisord and its network are up"
             warning = Notice(
@@ -395,6 +418,7 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
     age = (
         f"were last reported {now - received_s:.0f} s ago" if received_s > NEVER else "are unknown"
     )
+
     match away.agent:
         case "orphaned":
             return dead_supervisord(
@@ -419,6 +443,7 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
         case _:
             how = "running but unreachable"
             hint = "check the network to that host, and the disk of its state_dir"
+
     warning = Notice(
         "agent_down",
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
@@ -446,6 +471,7 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[Notice]:
             f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}",
             "upgrade the host with the older version, then restart its supervisord",
         )
+
     for field, what, which in (
         ("addresses", "address_list", _differing_order(theirs, ours)),
         ("settings", "cluster-wide options", _differing_options(name, theirs, ours)),
@@ -457,6 +483,7 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[Notice]:
                 "make the [supvisors] section the same on both hosts",
                 field,
             )
+
     if theirs.rules != ours.rules:
         yield Notice(
             "rules_differ",

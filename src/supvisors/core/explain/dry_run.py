@@ -96,10 +96,13 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
         cluster = replace(cluster, conciliation_strategy=ConciliationStrategy(request.strategy))
         simulation = _Simulation(cluster, applications)
         return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
+
     request = replace(request, by=_REQUEST_ID, console=request.console or view.local)
     cluster, applications = snapshot(request)
     if request.action == "stop_process":
         return _stop_at_once(view, request)
+
+    # A restart of one host's duplicate is sent straight to that host.
     if (
         request.action == "restart_process"
         and request.address
@@ -111,6 +114,7 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
             for name in request.names
         )
         return DryRunOutcome(tuple(commands))
+
     simulation = _Simulation(cluster, applications, request.action)
     outcome = simulation.run(lambda status: status.cause.request == _REQUEST_ID)
     left = (_why_skipped(request, slot) for slot in simulation.managed_slots())
@@ -122,13 +126,16 @@ def _why_skipped(request: Request, slot: Slot) -> str:
     if request.action == "drain":
         is_there = any(run.address in request.names for run in slot.live_runs)
         return texts.left_running(slot, is_drain=True) if is_there else ""
+
     if slot.namespec not in request.names and slot.namespec.partition(":")[0] not in request.names:
         return ""
     if slot.desired.is_surplus:
         return ""
+
     is_restart = request.action in ("restart_application", "restart_process", "rolling_restart")
     if slot.live_runs:
         return texts.left_running(slot, is_drain=False) if is_restart else ""
+
     is_needed = slot.rule.required and request.action in (
         "start_application",
         "restart_application",
@@ -248,7 +255,8 @@ class _IdleSlots:
             # A rolling restart leaves the last of these alone. If it changes, all others may.
             count = min(len(heap), heap[0][1].status.cause.at_a_time + 2)
             samples += (heapq.heappop(heap) for _ in range(count))
-            last += [samples[-1][1]] if heap else []
+            if heap:
+                last.append(samples[-1][1])
         application = _with_slots(application, samples)
         result = reconcile_with_jobs(cluster, application)
         if result.record != application.record or any(o not in result.outcomes for o in last):
@@ -285,6 +293,7 @@ class _Simulation:
         self._cluster = replace(
             cluster, hosts=self.hosts, pending=_UNTHROTTLED, inherited_s=cluster.now_s
         )
+
         self._applications = {each.record.name: each for each in applications}
         self._outcomes: dict[str, Sequence[SlotOutcome]] = {}
         #: The applications in progress, and whether a drain is moving them.
@@ -292,6 +301,7 @@ class _Simulation:
         #: Those of them that are in progress for `start --all` or `stop --all`.
         self._in_sequence: set[str] = set()
         self._was_running = self.running()
+
         # `resolve` needs all slots of the applications on either side of a `requires`.
         linked = set(requirements_of(applications).applications)
         linked.update(a.record.name for a in applications for s in a.slots if s.rule.requires)
@@ -321,6 +331,7 @@ class _Simulation:
         commands = tuple(self._commands())
         for name, idle in self._idle.items():
             self._applications[name] = idle.restore(self._applications[name])
+
         problems = []
         notes = []
         for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
@@ -333,6 +344,7 @@ class _Simulation:
                     notes.append(text)
                 else:
                     problems.append(text if has_failed else f"cannot be predicted further: {text}")
+
         down = sorted(self._was_running - self.running())
         return DryRunOutcome(commands, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes))
 
@@ -345,10 +357,12 @@ class _Simulation:
             )
             self._applications = {each.record.name: each for each in resolved}
             names.sort(key=lambda name: self._places.get(name, ()))
+
             before = dict(self._applications), dict(self._busy)
             commands = [command for name in names for command in self._reconcile(name, step)]
             yield from commands
             step += bool(commands)
+
             names = [name for name, outcomes in self._outcomes.items() if _may_change(outcomes)]
             names += (n for n, each in self._applications.items() if each != before[0][n])
             names = sorted(set(names))
@@ -367,42 +381,61 @@ class _Simulation:
 
     def _reconcile(self, name: str, step: int) -> list[PlannedCommand]:
         """Call `reconcile()` for an application, and let the hosts execute its commands."""
-        application = self._applications[name]
-        earlier = application.earlier_application
-        if earlier in self._outcomes and earlier not in self._busy:
-            earlier = ""
-        if self._places:
-            ahead = (each for each in self._in_sequence if self._places[each] < self._places[name])
-            earlier = min(ahead, default=earlier)
-        moving = next((each for each, moves in self._busy.items() if moves and each != name), "")
-        application = replace(application, earlier_application=earlier, moving_application=moving)
+        application = self._with_other_applications(name)
         if idle := self._idle.get(name):
             application, result = idle.reconcile(self._cluster, application)
         else:
             result = reconcile_with_jobs(self._cluster, application)
-        self._outcomes[name] = result.outcomes
-        causes = {o.status.cause.kind for o in result.outcomes if o.status.state in IN_PROGRESS}
-        if causes:
-            self._busy[name] = not causes.isdisjoint(EVACUATIONS)
-        else:
-            self._busy.pop(name, None)
-        self._in_sequence.discard(name)
-        if CauseKind.START_ALL in causes or CauseKind.STOP_ALL in causes:
-            self._in_sequence.add(name)
+        self._record_progress(name, result.outcomes)
+
+        # A slot that has not changed may join the idle ones, of which only samples are evaluated.
         slots = []
         for before, outcome in zip(application.slots, result.outcomes, strict=True):
             slot = self._execute(before, outcome)
-            if not (idle and slot is before and not slot.rule.apart and idle.add(outcome)):
-                slots.append(slot)
+            if idle and slot is before and not slot.rule.apart and idle.add(outcome):
+                continue
+            slots.append(slot)
         self._applications[name] = replace(
             self._applications[name], record=result.record, slots=tuple(slots)
         )
+
         return [
             PlannedCommand(step, command.action, outcome.slot.namespec, command.run.address)
             for outcome in result.outcomes
             for command in outcome.commands
             if command.action != "cancel"
         ]
+
+    def _with_other_applications(self, name: str) -> Application:
+        """Return an application with the others that it has to wait for at this step."""
+        application = self._applications[name]
+
+        # The application that it waited for at the beginning of the dry run may have finished.
+        earlier = application.earlier_application
+        if earlier in self._outcomes and earlier not in self._busy:
+            earlier = ""
+
+        # `start --all` and `stop --all` follow the sequence of the applications.
+        if self._places:
+            ahead = (each for each in self._in_sequence if self._places[each] < self._places[name])
+            earlier = min(ahead, default=earlier)
+
+        moving = next((each for each, moves in self._busy.items() if moves and each != name), "")
+        return replace(application, earlier_application=earlier, moving_application=moving)
+
+    def _record_progress(self, name: str, outcomes: tuple[SlotOutcome, ...]) -> None:
+        """Store the outcomes of an application, and whether others have to wait for it."""
+        self._outcomes[name] = outcomes
+        causes = {each.status.cause.kind for each in outcomes if each.status.state in IN_PROGRESS}
+
+        if causes:
+            self._busy[name] = not causes.isdisjoint(EVACUATIONS)
+        else:
+            self._busy.pop(name, None)
+
+        self._in_sequence.discard(name)
+        if CauseKind.START_ALL in causes or CauseKind.STOP_ALL in causes:
+            self._in_sequence.add(name)
 
     def _execute(self, before: Slot, outcome: SlotOutcome) -> Slot:
         """Simulate the commands for one program or replica, and return it with the new reports.
@@ -428,14 +461,17 @@ class _Simulation:
                 run = replace(run, phase=Phase.STOPPED_BY_COMMAND)
             highest_run_id = max(report.highest_run_id, record.run_id)
             reports[record.address] = ProgramReport(slot.namespec, highest_run_id, run)
+
         for host, report in reports.items():
             if (
                 report.run is not None
                 and (run := _after_success(slot, report.run)) is not report.run
             ):
                 reports[host] = replace(report, run=run)
+
         if reports == slot.reports and slot.reserved_on == before.reserved_on:
             return slot
+
         slot = replace(slot, reports=reports)
         for sign, each in ((-1, before), (1, slot)):
             for host in {*self._hosts_of(each), each.reserved_on} & self.hosts.keys():

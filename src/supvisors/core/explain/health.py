@@ -95,10 +95,12 @@ def assess_health(view: ClusterView) -> Health:
         for each in view.applications
         if each.state is not ApplicationState.STOPPED
     }
+
     cluster = HealthLevel.HEALTHY if view.supvisors.state in _SETTLED else HealthLevel.PROGRESSING
     for name in _changing(view):
         levels[name] = HealthLevel.PROGRESSING
         cluster = HealthLevel.PROGRESSING
+
     is_any_running = bool(running - OWN_GROUPS.keys())
     for finding in (*view.findings, *_estimated(view)):
         name = finding.namespec.partition(":")[0]
@@ -107,6 +109,7 @@ def assess_health(view: ClusterView) -> Health:
             levels[name] = _worst((levels.get(name, level), level))
         level = _effect(finding, is_rest_running=is_any_running or name in OWN_GROUPS)
         cluster = _worst((cluster, level))
+
     if view.master is None or not view.has_quorum:
         cluster = HealthLevel.DOWN
     return Health(
@@ -202,36 +205,53 @@ class AlarmWatch:
 def group_problems(view: ClusterView) -> tuple[Problem, ...]:
     """Return the problems of the cluster, the worst first. Each warning is in exactly one."""
     diagnosed = [each for each in view.findings if each.cause is not ProblemCause.OTHER]
-    hosts = {each.host: each for each in reversed(diagnosed) if each.host}
-    down = {each.namespec: each for each in diagnosed if each.is_down}
+    ranked = sorted(_grouped_by_cause(diagnosed), key=_severity)
+    may_command = view.master is not None and view.has_quorum and view.supvisors.state not in ENDING
+
+    # The groups beyond the limit will be merged, so only their warnings are needed.
+    problems = [_problem(group, may_command) for group in ranked[:PROBLEMS_MAX]]
+    for group in ranked[PROBLEMS_MAX:]:
+        problems.append(Problem("", ProblemCause.OTHER, "", "", "", warnings=_warnings(group)))
+
+    covered = set(_warnings(diagnosed))
+    problems += other_problems(each for each in view.notices if each not in covered)
+
+    if len(problems) <= PROBLEMS_MAX:
+        return tuple(problems)
+    return (*problems[: PROBLEMS_MAX - 1], _merged(problems[PROBLEMS_MAX - 1 :]))
+
+
+def _grouped_by_cause(findings: Sequence[Finding]) -> list[list[Finding]]:
+    """Return groups of findings, in each of which the first is the cause of the others."""
+    first_by_host = {each.host: each for each in reversed(findings) if each.host}
+    down = {each.namespec: each for each in findings if each.is_down}
+
     groups: dict[tuple[ProblemCause, str], list[Finding]] = {}
-    for finding in diagnosed:
+    for finding in findings:
+        # A blocked process leads to the one that blocks it, and a lost process to its host.
         root = _root(finding, down)
-        root = hosts.get(root.lost_with or root.host, root)
+        root = first_by_host.get(root.lost_with or root.host, root)
+
         group = groups.setdefault((root.cause, root.subject), [])
-        if finding is root and not (group and group[0].subject == root.subject):
+        begins_with_root = bool(group) and group[0].subject == root.subject
+        if finding is root and not begins_with_root:
             group.insert(0, finding)
         else:
             group.append(finding)
-    ranked = sorted(groups.values(), key=_severity)
-    may_command = view.master is not None and view.has_quorum and view.supvisors.state not in ENDING
-    problems = [_problem(group, may_command) for group in ranked[:PROBLEMS_MAX]]
-    problems += [
-        Problem("", ProblemCause.OTHER, "", "", "", warnings=_warnings(group))
-        for group in ranked[PROBLEMS_MAX:]
-    ]
-    covered = set(_warnings(diagnosed))
-    problems += other_problems(each for each in view.notices if each not in covered)
-    if len(problems) <= PROBLEMS_MAX:
-        return tuple(problems)
-    rest = problems[PROBLEMS_MAX - 1 :]
-    title = f"{len(rest)} more problems"
-    reason = "None is more serious than those above. Run 'supvisors status' to list them all."
-    warnings = tuple(warning for each in rest for warning in each.warnings)
-    last = Problem(
-        "other:more", ProblemCause.OTHER, "", title, reason, warnings=warnings, code="more"
+    return list(groups.values())
+
+
+def _merged(problems: Sequence[Problem]) -> Problem:
+    """Return one problem that stands for those which exceed the limit."""
+    return Problem(
+        key="other:more",
+        cause=ProblemCause.OTHER,
+        subject="",
+        title=f"{len(problems)} more problems",
+        reason="None is more serious than those above. Run 'supvisors status' to list them all.",
+        warnings=tuple(warning for each in problems for warning in each.warnings),
+        code="more",
     )
-    return (*problems[: PROBLEMS_MAX - 1], last)
 
 
 def other_problems(warnings: Iterable[Notice], prefix: str = "other") -> Iterator[Problem]:
@@ -270,10 +290,12 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         (each for each in group if each.namespec),
         key=lambda each: (each.has_moved, -_RANK[each.impact], bool(each.blocked_by)),
     )
+
     offered = [*dict.fromkeys(each for found in affected for each in found.actions)][:ACTIONS_MAX]
     offered += dict.fromkeys(
         each for found in group if not found.namespec for each in found.actions
     )
+
     return Problem(
         f"{first.cause}:{first.subject.partition(':')[2]}".removesuffix(":"),
         first.cause,
@@ -293,11 +315,27 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
 
 
 def _title(first: Finding, affected: Sequence[Finding]) -> str:
+    """Return the title of a problem's cause, extended by its effect on the processes."""
     title = first.title
-    lost = [each for each in affected if first.host and each.lost_with]
+
+    # The cause is a process that still runs, as one that is unhealthy.
     own = [each for each in affected if each.subject == first.subject]
     if own and not first.is_down and first.address:
         title += f" on {first.address}" if len(own) == 1 else f" on {len(own)} hosts"
+
+    # The cause is a host.
+    lost = [each for each in affected if first.host and each.lost_with]
+    if lost:
+        title += f": {_describe_lost(lost)}"
+
+    if blocked := len(affected) - len(lost) - len(own):
+        others = "1 other process is" if blocked == 1 else f"{blocked} other processes are"
+        title += f"; {others} down as a result"
+    return title
+
+
+def _describe_lost(lost: Sequence[Finding]) -> str:
+    """Return a phrase such as "2 processes moved, 1 did not" for the processes of a lost host."""
     moved = sum(each.has_moved for each in lost)
     moving = sum(each.is_moving for each in lost)
     unknown = sum(each.may_still_run for each in lost)
@@ -308,15 +346,11 @@ def _title(first: Finding, affected: Sequence[Finding]) -> str:
         (left, "did not" if moved and not moving else "did not move"),
         (unknown, "may still run"),
     ]
-    parts = [(count, text) for count, text in counts if count]
-    if parts:
-        (count, text), *rest = parts
-        head = f"{count} {'process' if count == 1 else 'processes'} {text}"
-        title += ": " + ", ".join([head, *(f"{count} {text}" for count, text in rest)])
-    if blocked := len(affected) - len(lost) - len(own):
-        others = "1 other process is" if blocked == 1 else f"{blocked} other processes are"
-        title += f"; {others} down as a result"
-    return title
+
+    # Only the first part has the noun.
+    (count, text), *rest = (part for part in counts if part[0])
+    first = f"{count} {'process' if count == 1 else 'processes'} {text}"
+    return ", ".join([first, *(f"{count} {text}" for count, text in rest)])
 
 
 def _sentence(phrase: str) -> str:

@@ -48,6 +48,7 @@ def job_findings(jobs: Iterable[JobStatus], now_s: int) -> Iterator[Finding]:
             warning = Notice("job_delayed", f"{name} is delayed: {reason}", hint)
         else:
             continue
+
         yield Finding(
             warning,
             ProblemCause.PROCESS_FAILED,

@@ -77,6 +77,7 @@ class Plans:
         if previous is not None:
             _conclude(cluster, previous, outcome)
         self._log_retries(outcome)
+
         if status.state not in UNSETTLED or status.cause.kind in _LOCAL_CAUSES:
             return
         # A follower can receive the end of a run before it regards the host as gone. A replica
@@ -84,6 +85,7 @@ class Plans:
         is_stranded = slot.replica and status.reason is Reason.HOST_UNREACHABLE
         if is_stranded and status.cause.kind in (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN):
             return
+
         key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
         plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
         if previous is not None and previous is not plan:
@@ -189,9 +191,11 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
     parts = [cause.request] if cause.request else [cause.kind.value, cause.subject, cause.address]
     if plan.application != cause.subject:
         parts.append(plan.application)
+
     active = {each.slot.namespec for each in plan.slots.values() if _is_active(each)}
     waiting = {each.slot.namespec: each.slot.rule.start_sequence for each in plan.slots.values()}
     waits = tuple(islice(_waits(plan, describe_entry), NAMES_MAX))
+
     return PlanStatus(
         "/".join(filter(None, parts)),
         _action_of(plan.slots.values()),

@@ -122,6 +122,7 @@ class ProcessDiagnosis:
                         "start supervisord there again, and it will adopt them",
                     ),
                 )
+
             if not address.is_orphaned:
                 continue
             known = self._processes.known_to(address)
@@ -183,6 +184,7 @@ class ProcessDiagnosis:
             is_reloading = self._running_s(process, address) > check.within_s
             if health.state is HealthState.WAITING and is_reloading:
                 return False
+
         for outcome in self._views.outcomes(process.namespec):
             run = outcome.slot.active_run
             if run is not None and run.address == address.name:
@@ -223,44 +225,66 @@ class ProcessDiagnosis:
     def _of_suspects(
         self, commands: Sequence[Intent], down_hosts: Collection[str]
     ) -> Iterator[Finding]:
+        """Yield the findings about the few processes whose state or reports are irregular."""
         applications = {each.application_name: each for each in self._publisher.applications()}
         cluster = self._views.cluster()
         intents = {(each.name, each.address): each for each in commands if each.kind == "process"}
-        unstopped: dict[str, list[str]] = {}
-        suspects = self._views.irregular() | self._processes.conflicts
-        suspects.update(
-            each for each in self._processes.unsorted() if _is_suspect(each, applications)
-        )
-        for process in in_order(suspects):
-            name = process.namespec
-            intent = intents.get((name, ""))
-            outcomes = self._views.outcomes(name)
-            for address in process.awake if intents else ():
-                own = intents.get((name, address.name), intent)
-                if own is not None and own.wanted == "stopped":
-                    unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
+
+        found = self._views.irregular() | self._processes.conflicts
+        found.update(each for each in self._processes.unsorted() if _is_suspect(each, applications))
+        suspects = list(in_order(found))
+
+        for process in suspects:
+            intent = intents.get((process.namespec, ""))
             held = intent if intent is not None and intent.wanted in HELD else None
-            yield from _failed_checks(cluster, process, outcomes) if process.failed_checks else ()
-            down = None
-            if process.rule.schedule and not any(o.status.state in FAILURES for o in outcomes):
-                continue  # see `job_findings`
-            if any(map(is_left_out, outcomes)):
-                yield from _left_out(cluster, process, outcomes[0])
-            elif process.in_conflict:
-                yield self._conflict(cluster, process)
-            elif process.present and not _is_only_retrying(outcomes):
-                yield from self._running(cluster, process, outcomes, is_held=held is not None)
-            else:
-                down = self._outage(
-                    cluster, process, outcomes, held, applications.get(process.group)
-                )
-            if process.forced and held is None and process.group not in OWN_GROUPS:
-                yield from self._lost(
-                    cluster, process, applications.get(process.group), outcomes, down, down_hosts
-                )
-            elif down is not None:
-                yield down
-        yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
+            application = applications.get(process.group)
+            yield from self._of_process(cluster, process, application, held, down_hosts)
+
+        yield from _unstopped(suspects, intents)
+
+    def _of_process(
+        self,
+        cluster: Cluster,
+        process: Process,
+        application: ApplicationStatus | None,
+        held: Intent | None,
+        down_hosts: Collection[str],
+    ) -> Iterator[Finding]:
+        """Yield the findings about one process.
+
+        Args:
+            held: the command that has stopped or disabled it.
+        """
+        outcomes = self._views.outcomes(process.namespec)
+        if process.failed_checks:
+            yield from _failed_checks(cluster, process, outcomes)
+
+        # A scheduled job is normally down. `job_findings` reports how its runs have ended.
+        if process.rule.schedule and not any(each.status.state in FAILURES for each in outcomes):
+            return
+
+        down = None
+        if any(map(is_left_out, outcomes)):
+            yield from _left_out(cluster, process, outcomes[0])
+        elif process.in_conflict:
+            yield self._conflict(cluster, process)
+        elif process.present and not _is_only_retrying(outcomes):
+            yield from self._running(cluster, process, outcomes, is_held=held is not None)
+        else:
+            down = self._outage(cluster, process, outcomes, held, application)
+
+        # A copy was lost with its host, which may be why the process is down.
+        lost_hosts = []
+        if held is None and process.group not in OWN_GROUPS:
+            lost_hosts = [each.name for each in sorted(process.forced) if each.name in down_hosts]
+
+        blamed = ""
+        if down is not None:
+            blamed = _lost_with(process, outcomes, lost_hosts)
+            yield self._blaming_host(down, blamed, process, outcomes) if blamed else down
+
+        for host in (each for each in lost_hosts if each != blamed):
+            yield from self._lost(cluster, process, application, outcomes, host)
 
     def _unreachable(self) -> Iterator[Finding]:
         """Yield a finding for each copy whose state is only the last one that its host reported."""
@@ -285,6 +309,7 @@ class ProcessDiagnosis:
                 f"home is {places[0]}, where all further starts go",
                 f"run 'supvisors restart {name}' to bring it together",
             )
+
             yield Finding(
                 warning,
                 ProblemCause.APPLICATION_SPLIT,
@@ -306,6 +331,7 @@ class ProcessDiagnosis:
         name = process.namespec
         warning = None
         is_running = application is not None and application.state is ApplicationState.RUNNING
+
         if not outcomes and held is None and self._needs_replicas(process):
             reason = "no host that its rule allows has the program"
             warning = Notice(
@@ -332,6 +358,7 @@ class ProcessDiagnosis:
             reason = self._views.status(cluster, awaited).text
         else:
             return None
+
         actions, obstacle = remedies.for_outage(cluster, process, outcomes, held)
         reason += f"; it cannot be started now, because {obstacle}" if obstacle else ""
         last = process.newest.name if process.newest is not None else ""
@@ -381,51 +408,50 @@ class ProcessDiagnosis:
             return outcomes[0] if outcomes else None
         return None
 
+    def _blaming_host(
+        self, down: Finding, host: str, process: Process, outcomes: Sequence[SlotOutcome]
+    ) -> Finding:
+        """Return the finding that a process is down, with the loss of a host as its cause."""
+        is_moving = process.managed and process.rule.single and self._is_in_progress(outcomes)
+        return down._replace(lost_with=host, address=host, is_moving=is_moving)
+
     def _lost(
         self,
         cluster: Cluster,
         process: Process,
         application: ApplicationStatus | None,
         outcomes: Sequence[SlotOutcome],
-        down: Finding | None,
-        down_hosts: Collection[str],
+        host: str,
     ) -> Iterator[Finding]:
-        """Yield a finding for each copy of a process that was lost with a host.
+        """Yield what has become of a copy that was lost with a host, unless it is not wanted."""
+        found = _about(process, ProblemCause.PROCESS_FAILED, "is down", None, "", host)
+        found = found._replace(lost_with=host)
+        if not process.managed:
+            yield found._replace(reason="it is not moved, because it is not managed")
+            return
 
-        Args:
-            down: the finding for the process if it runs nowhere. It is yielded exactly once.
-        """
-        is_single = process.managed and process.rule.single
-        blamed = ""
-        if down is not None:
-            blamed = _lost_with(process, outcomes, down_hosts)
-            is_moving = is_single and self._is_in_progress(outcomes)
-            lost = down._replace(lost_with=blamed, address=blamed, is_moving=is_moving)
-            yield lost if blamed else down
-        by_host = {outcome.slot.replica: outcome for outcome in outcomes}
-        for host in (a.name for a in sorted(process.forced) if a.name in down_hosts):
-            outcome = by_host.get("" if is_single else host)
-            is_unwanted = process.managed and (outcome is None or outcome.status.state in _UNWANTED)
-            if host == blamed or is_unwanted or (is_single and not process.present):
-                continue
-            found = _about(process, ProblemCause.PROCESS_FAILED, "is down", None, "", host)
-            if not is_single:
-                why = "each host runs its own copy" if process.managed else "it is not managed"
-                yield found._replace(reason=f"it is not moved, because {why}", lost_with=host)
-                continue
-            assert outcome is not None, "a managed program without an outcome is not wanted"
-            status = outcome.status
-            is_moving = status.state is State.STARTING and status.cause.kind in _REPAIRS
-            where = process.present[0].name
-            running = f"it now runs on {where}"
-            yield found._replace(
-                reason=self._views.status(cluster, outcome).text if is_moving else running,
-                impact=self._impact(process, application) if is_moving else HealthLevel.HEALTHY,
-                address=where,
-                lost_with=host,
-                has_moved=not is_moving,
-                is_moving=is_moving,
-            )
+        replica = "" if process.rule.single else host
+        outcome = next((each for each in outcomes if each.slot.replica == replica), None)
+        if outcome is None or outcome.status.state in _UNWANTED:
+            return
+
+        if not process.rule.single:
+            yield found._replace(reason="it is not moved, because each host runs its own copy")
+            return
+
+        # It runs nowhere, which has its own finding.
+        if not process.present:
+            return
+
+        status = outcome.status
+        found = found._replace(address=process.present[0].name)
+        if status.state is State.STARTING and status.cause.kind in _REPAIRS:
+            reason = self._views.status(cluster, outcome).text
+            impact = self._impact(process, application)
+            yield found._replace(reason=reason, impact=impact, is_moving=True)
+        else:
+            reason = f"it now runs on {found.address}"
+            yield found._replace(reason=reason, impact=HealthLevel.HEALTHY, has_moved=True)
 
     def _crash_loops(self) -> Iterator[Finding]:
         """Yield a finding for each copy of a process that keeps crashing and restarting."""
@@ -433,11 +459,13 @@ class ProcessDiagnosis:
             name = process.namespec
             info = process.infos[address]
             outcomes = self._views.outcomes(name)
+
             # The crashes on a host that the program has left say nothing about its next start.
             last = [each for each in outcomes if _is_repaired_after(each, address.name)]
             is_restarted = process.is_alive_at(address) or (
                 not process.alive and self._is_in_progress(last)
             )
+
             own = (each for each in outcomes if each.slot.replica in ("", address.name))
             running_s = self._running_s(process, address)
             crashed = process.infos.get(self._addresses.get(crashes.host) or address, info)
@@ -471,6 +499,7 @@ class ProcessDiagnosis:
         )
         age = format_duration(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
+
         warning = Notice(
             "conflict",
             f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
@@ -491,7 +520,9 @@ class ProcessDiagnosis:
         """Yield findings about a process that runs: overdue stops, misplaced or missing copies."""
         name = process.namespec
         for outcome in outcomes:
-            yield from _misplaced(cluster, outcome) if process.managed else ()
+            if process.managed:
+                yield from _misplaced(cluster, outcome)
+
             if outcome.status.reason is Reason.STOP_OVERDUE:
                 status = self._views.status(cluster, outcome)
                 warning = Notice(
@@ -503,6 +534,7 @@ class ProcessDiagnosis:
                 cause = ProblemCause.STOP_OVERDUE
                 where = outcome.status.subject
                 yield _about(process, cause, "does not stop", warning, status.text, where)
+
         if not is_held and not (process.managed and process.rule.single):
             yield from self._missing_copies(cluster, process, outcomes)
 
@@ -513,12 +545,14 @@ class ProcessDiagnosis:
         name = process.namespec
         by_host = {outcome.slot.replica: outcome for outcome in outcomes}
         retried = {host: each for host, each in by_host.items() if each.status.reason in RETRIES}
+
         for where, outcome in retried.items():
             warning = _keeps_failing(outcome.slot)
             reason = self._views.status(cluster, outcome).text
             actions = remedies.for_copy(cluster, process, where, outcome)
             cause = ProblemCause.PROCESS_FAILED
             yield _about(process, cause, "is down", warning, reason, where, actions)
+
         for address in self._addresses.of(process.absent - self._addresses.set_of(retried)):
             info = process.infos[address]
             where = address.name
@@ -526,6 +560,7 @@ class ProcessDiagnosis:
             is_stopped = process.managed and replica is not None and _is_left_stopped(replica)
             if address.state is not AddressState.RUNNING or is_stopped:
                 continue
+
             fix = f"to start it, run 'supvisors start {name} --host {where}'"
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
                 since = format_duration(self._age_s(address, info.event_ns))
@@ -544,6 +579,7 @@ class ProcessDiagnosis:
                 )
             else:
                 continue
+
             actions = remedies.for_copy(cluster, process, where, replica)
             cause = ProblemCause.PROCESS_FAILED
             yield _about(process, cause, "is down", warning, reason, where, actions)
@@ -576,49 +612,47 @@ class ProcessDiagnosis:
         address = process.newest
         if address is None or process.status is None or self._is_in_progress(outcomes):
             return None
+
+        fix = f"run 'supvisors start {name}' to start it, or 'supvisors why {name}' for details"
         share = process.counted
         is_needed = process.managed and is_failing and share is not None and share.is_major_failure
-        fix = f"run 'supvisors start {name}' to start it, or 'supvisors why {name}' for details"
+
+        # An operator's stop is a problem only if the running application requires the program.
         if held is not None:
             if held.wanted == "disabled":
                 fix = f"run 'supvisors enable {name}', then 'supvisors start {name}'"
             return (f"{held.wanted} by an operator on {held.by}", fix) if is_needed else None
 
-        info = process.infos[address]
         # The outcomes lag behind the event of a stop, so they may not show yet that it is planned.
         is_stopped = process.status.state is ProcessState.STOPPED and self._views.is_current
-        is_needed &= not (is_stopped and any(each.slot.active_run for each in outcomes))
-        reported = f"{history.why(info)}, on {address.name}"
-        # Hosts that its rule does not allow may still have it, so that it is still listed.
-        was_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
-        is_absent = all(each.status.state is State.ABSENT for each in outcomes)
-        is_fatal = process.status.state is ProcessState.FATAL
-        for outcome in outcomes if process.managed else ():
-            state = outcome.status.state
-            reason = outcome.status.reason
-            if reason is Reason.CRASHED and info.state is not ProcessState.STOPPED:
-                policy = texts.failure_policy(process.rule, reason)
-                return f"{reported}, and is not restarted {policy}", fix
-            is_in_sequence = process.rule.start_sequence > 0
-            if (
-                was_removed
-                or state in FAILURES
-                or state in (State.STARTABLE, State.WAITING)
-                or (reason is Reason.HOST_DRAINED and is_absent)
-                or (reason is Reason.HOST_UNREACHABLE and is_absent and not is_fatal)
-                or (reason is Reason.HALTED and is_in_sequence)
-                or (reason is Reason.NOT_REQUESTED and is_in_sequence and is_failing)
-                or (is_needed and state is not State.ABSENT)
-            ):
-                status = self._views.status(cluster, outcome)
-                return status.text, status.hint or fix
-        if not is_fatal:
-            return None
-        if address in process.forced:
-            reported = f"its host {address.name} was lost"
-        elif process.forced and info.state is not ProcessState.FATAL:
-            reported = f"its host {min(process.forced).name} was lost"
-        return process.decision or reported, fix
+        if is_stopped and any(each.slot.active_run for each in outcomes):
+            is_needed = False
+
+        # The master has a reason for leaving it down.
+        if process.managed:
+            unintended = _first_unintended(
+                process, outcomes, is_needed=is_needed, is_failing=is_failing
+            )
+            if unintended is not None:
+                reason, hint = self._explain_down(cluster, process, address, unintended)
+                return reason, hint or fix
+
+        # Only its host's report, or the loss of that host, explains it.
+        if process.status.state is ProcessState.FATAL:
+            return process.decision or _why_fatal(process, address), fix
+        return None
+
+    def _explain_down(
+        self, cluster: Cluster, process: Process, newest: Address, outcome: SlotOutcome
+    ) -> tuple[str, str]:
+        """Return why a slot is down, and a hint or ''. `newest` has the process's latest event."""
+        if _shows_crash(process, outcome):
+            reported = f"{history.why(process.infos[newest])}, on {newest.name}"
+            policy = texts.failure_policy(process.rule, Reason.CRASHED)
+            return f"{reported}, and is not restarted {policy}", ""
+
+        status = self._views.status(cluster, outcome)
+        return status.text, status.hint
 
     def _state(self, process: Process) -> str:
         """Return the state of a process, and for how long it has had it if that is known."""
@@ -647,6 +681,91 @@ class ProcessDiagnosis:
     def _age_s(self, address: Address, timestamp_ns: int) -> float:
         """Return the age of a timestamp that was taken with the clock of a host."""
         return (self._clock.wall_ns - timestamp_ns) / NS_PER_S + address.ahead_ms / 1000
+
+
+def _first_unintended(
+    process: Process, outcomes: Sequence[SlotOutcome], *, is_needed: bool, is_failing: bool
+) -> SlotOutcome | None:
+    """Return the first slot of a process that runs nowhere whose status deserves a warning.
+
+    Args:
+        is_needed: its application runs, and has a major failure because of this process.
+        is_failing: its application runs, and has any failure.
+    """
+    # Hosts that its rule does not allow may still have it, so that it is still listed.
+    if all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes):
+        return next(iter(outcomes), None)
+
+    are_all_absent = all(each.status.state is State.ABSENT for each in outcomes)
+    for outcome in outcomes:
+        state = outcome.status.state
+
+        # It has failed, or its start is due but cannot go ahead, as without a master.
+        if state in FAILURES or state in (State.STARTABLE, State.WAITING):
+            return outcome
+
+        if is_needed and state is not State.ABSENT:
+            return outcome
+        if are_all_absent and _lacks_its_host(process, outcome):
+            return outcome
+
+        # It is part of the start sequence. Another program's failure has stopped it, or its
+        # application has been started without it.
+        reason = outcome.status.reason
+        is_missed = reason is Reason.HALTED or (reason is Reason.NOT_REQUESTED and is_failing)
+        if is_missed and process.rule.start_sequence > 0:
+            return outcome
+    return None
+
+
+def _lacks_its_host(process: Process, replica: SlotOutcome) -> bool:
+    """Return whether the absence of a replica explains why its process runs nowhere."""
+    if replica.status.reason is Reason.HOST_DRAINED:
+        return True
+
+    # A process that is FATAL has a more precise explanation, such as the loss of the host.
+    is_fatal = process.status is not None and process.status.state is ProcessState.FATAL
+    return replica.status.reason is Reason.HOST_UNREACHABLE and not is_fatal
+
+
+def _shows_crash(process: Process, outcome: SlotOutcome) -> bool:
+    """Return whether a slot has crashed, and the process's latest event still describes that."""
+    info = process.newest_info
+    is_stopped = info is not None and info.state is ProcessState.STOPPED
+    return outcome.status.reason is Reason.CRASHED and not is_stopped
+
+
+def _why_fatal(process: Process, newest: Address) -> str:
+    """Return why a process is FATAL. `newest` is the host of its latest event."""
+    info = process.infos[newest]
+    if newest in process.forced:
+        return f"its host {newest.name} was lost"
+    if process.forced and info.state is not ProcessState.FATAL:
+        return f"its host {min(process.forced).name} was lost"
+    return f"{history.why(info)}, on {newest.name}"
+
+
+def _unstopped(
+    processes: Sequence[Process], intents: Mapping[tuple[str, str], Intent]
+) -> Iterator[Finding]:
+    """Yield a warning for each stop command that has left copies running.
+
+    Args:
+        intents: by namespec and host. The host is '' for a command that applies to all copies.
+    """
+    if not intents:
+        return
+
+    copies_by_stop: dict[str, list[str]] = {}
+    for process in processes:
+        name = process.namespec
+        for address in process.awake:
+            intent = intents.get((name, address.name), intents.get((name, "")))
+            if intent is not None and intent.wanted == "stopped":
+                copies_by_stop.setdefault(intent.why, []).append(f"{name} on {address.name}")
+
+    for why, copies in copies_by_stop.items():
+        yield Finding(_still_running(why, copies))
 
 
 def _is_suspect(process: Process, applications: Mapping[str, ApplicationStatus]) -> bool:
@@ -727,6 +846,7 @@ def _misplaced(cluster: Cluster, outcome: SlotOutcome) -> Iterator[Finding]:
     if run and (shared := texts.shared_machine(cluster, slot)):
         fix = f"run 'supvisors restart {name}' to move it to a free machine"
         yield Finding(Notice("not_apart", f"{name} {shared}", fix, run.address, f"process:{name}"))
+
     if run and run.is_active and not texts.is_allowed(cluster, slot, run.address):
         fix = f"stop {name} --host {run.address}" if slot.replica else f"restart {name}"
         yield Finding(
@@ -761,19 +881,20 @@ def _about(
     return Finding(warning, cause, subject, f"{name} {title}", reason, impact, (*actions,), address)
 
 
-def _lost_with(
-    process: Process, outcomes: Sequence[SlotOutcome], down_hosts: Collection[str]
-) -> str:
-    """Return the host whose loss explains why a process runs nowhere, or ''."""
-    lost = [address.name for address in sorted(process.forced) if address.name in down_hosts]
-    if not lost or not (process.managed and process.rule.single):
-        return lost[0] if lost else ""
+def _lost_with(process: Process, outcomes: Sequence[SlotOutcome], lost_hosts: Sequence[str]) -> str:
+    """Return the one of a process's lost hosts that explains why it runs nowhere, or ''."""
+    if not lost_hosts:
+        return ""
+    if not (process.managed and process.rule.single):
+        return lost_hosts[0]
+
     for outcome in outcomes:
         run = outcome.slot.run
-        if run is not None and run.address in lost:
+        if run is not None and run.address in lost_hosts:
             return run.address
+
         # Once it has started elsewhere, a new failure has another cause.
-        if not (run and run.has_started) and outcome.status.cause.address in lost:
+        if not (run and run.has_started) and outcome.status.cause.address in lost_hosts:
             return outcome.status.cause.address
     return ""
 
@@ -786,6 +907,7 @@ def _failed_checks(
     for address, health in sorted(process.health.items()):
         if health.state not in FAILED_HEALTH:
             continue
+
         state = f"{process.infos[address].state.name} ({health.state.name.lower()})"
         reason = f": {health.reason}" if health.reason else ""
         fix = texts.see_errors(process.infos[address], address.name)
@@ -796,6 +918,7 @@ def _failed_checks(
             fix += f", or 'supervisorctl tail supvisors' on {address.name} for the check's output"
         if health.state is HealthState.LATE:
             fix += ", or raise 'within' in its readiness check if it needs more time"
+
         warning = Notice(
             "check_failed", f"{name} is {state} on {address.name}{reason}", fix, address.name
         )

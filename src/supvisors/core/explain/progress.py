@@ -148,12 +148,14 @@ class ProgressTracker:
             self._incomplete.add(name)
         else:
             self._incomplete.discard(name)
+
         ordered = None
         if is_current and _Mark.ORDERED_STOP in marked:
             ordered = ApplicationState.STOPPING
         elif is_current and _Mark.ORDERED_START in marked and not is_running:
             # A replica that starts on a late host does not start its application again.
             ordered = ApplicationState.STARTING
+
         lacks_replica = _any_in_service(cluster, missing)
         progress = Progress(
             ordered,
@@ -170,6 +172,7 @@ class ProgressTracker:
             for replica, outcome in marked.get(_Mark.FATAL, {}).items()
             if is_current or outcome.status.reason in _RECORDED_FAILURES
         }
+
         if not fatal or _Mark.RUNNING in marked:
             self._fatal.discard(name)
             # The state from before the failure must not reappear while there is no master, or
@@ -177,9 +180,11 @@ class ProgressTracker:
             if _Mark.RUNNING in marked or marked.keys().isdisjoint((_Mark.DUE, _Mark.FATAL)):
                 self._processes.override(name, "")
             return
+
         first = fatal[min(fatal)]
         why = texts.explain(cluster, first)
         self._processes.override(name, why, texts.failure_code(first))
+
         is_new = name not in self._fatal
         self._fatal.add(name)
         if is_new and first.status.reason not in RETRIES:  # those are logged once, by `Plans`
@@ -195,25 +200,40 @@ def _any_in_service(cluster: Cluster, names: Iterable[str]) -> bool:
 def _marks(outcome: SlotOutcome, is_ordered: bool) -> Iterator[_Mark]:
     status = outcome.status
     slot = outcome.slot
+
+    # What is in progress for it.
     if is_ordered and status.state in IN_PROGRESS:
         yield _Mark.ORDERED_STOP if status.state in BEING_STOPPED else _Mark.ORDERED_START
     if status.state in (State.STARTABLE, State.STARTING) or status.reason is Reason.RETRYING:
         yield _Mark.DUE
+
+    yield from _service_marks(outcome)
+
+    # Whether its application misses it while it is down.
+    is_scaling = status.cause.kind is CauseKind.SCALE and status.state in IN_PROGRESS
+    if is_scaling or slot.desired.is_surplus or is_left_out(outcome):
+        yield _Mark.SPARE
+    elif is_missing_replica(outcome):
+        yield _Mark.MISSING_REPLICA
+
+    # A rolling restart or a drain replaces the programs one after the other.
+    is_in_turn = status.cause.at_a_time or status.cause.kind is CauseKind.DRAIN
+    if is_in_turn and status.state in UNSETTLED:
+        yield _Mark.IN_TURN
+
+    yield from _failure_marks(outcome)
+
+
+def _service_marks(outcome: SlotOutcome) -> Iterator[_Mark]:
+    """Yield whether a job has done its work, or whether a replica that has started serves."""
+    status = outcome.status
+    slot = outcome.slot
     if status.reason is Reason.COMPLETED:
         yield _Mark.COMPLETED
     elif slot.replica and status.state in (State.READY, State.OUTDATED):
         yield _Mark.RUNNING
     elif slot.replica and status.reason in _UNPROVEN and slot.run and slot.run.has_started:
         yield _Mark.NOT_READY
-    is_scaling = status.cause.kind is CauseKind.SCALE and status.state in IN_PROGRESS
-    if is_scaling or slot.desired.is_surplus or is_left_out(outcome):
-        yield _Mark.SPARE
-    elif is_missing_replica(outcome):
-        yield _Mark.MISSING_REPLICA
-    is_in_turn = status.cause.at_a_time or status.cause.kind is CauseKind.DRAIN
-    if is_in_turn and status.state in UNSETTLED:
-        yield _Mark.IN_TURN
-    yield from _failure_marks(outcome)
 
 
 def _failure_marks(outcome: SlotOutcome) -> Iterator[_Mark]:

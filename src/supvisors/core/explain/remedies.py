@@ -74,29 +74,44 @@ def for_outage(
     name = process.namespec
     if held is not None and held.wanted == "disabled":
         return [action(f"Enable {name}", "enable", namespec=name)], ""
+
     start = action(f"Start {name}", "start_programs", name=name)
     if not process.managed:
-        fits = any(_is_open(cluster, address.name) for address in process.infos)
-        return [start] if fits and process.group not in OWN_GROUPS else [], ""
+        has_host = any(_is_open(cluster, address.name) for address in process.infos)
+        if has_host and process.group not in OWN_GROUPS:
+            return [start], ""
+        return [], ""
+
+    # Another program's failure has stopped the whole application.
     if any(each.status.reason is Reason.HALTED for each in outcomes):
         return [action(f"Start {process.group}", "start_programs", name=process.group)], ""
+
     idle = [each.slot for each in outcomes if _needs_start(each)]
-    if entry := next(filter(None, map(_missing_entry, idle)), ""):
-        return [], f"it requires {entry}"
+    for slot in idle:
+        if entry := _missing_entry(slot):
+            return [], f"it requires {entry}"
     if any(_fits(cluster, slot) for slot in idle):
         return [start], ""
-    unplaced = [
-        each.slot
-        for each in outcomes
-        if each.status.state is State.UNSCHEDULABLE or each.status.reason is Reason.HOST_DRAINED
-    ]
-    undrain = [
+
+    # No host fits, so only the end of a drain could help.
+    unplaced = [each.slot for each in outcomes if _lacks_host(each)]
+    why_not = texts.no_host(cluster, idle[0]) if idle else ""
+    return _undrains(cluster, [*idle, *unplaced]), why_not
+
+
+def _lacks_host(outcome: SlotOutcome) -> bool:
+    status = outcome.status
+    return status.state is State.UNSCHEDULABLE or status.reason is Reason.HOST_DRAINED
+
+
+def _undrains(cluster: Cluster, slots: Sequence[Slot]) -> list[Action]:
+    """Return the command `undrain` for each drained host that could run one of these programs."""
+    return [
         _undrain(host)
-        for slot in (*idle, *unplaced)
+        for slot in slots
         for host in slot.candidates
         if cluster.host(host).drain is not None and cluster.host(host).accepts_starts
     ]
-    return undrain, texts.no_host(cluster, idle[0]) if idle else ""
 
 
 def _undrain(host: str) -> Action:

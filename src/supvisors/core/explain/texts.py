@@ -11,7 +11,7 @@ from itertools import groupby
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, CauseKind
+from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
@@ -423,52 +423,78 @@ def explain(cluster: Cluster, outcome: SlotOutcome, blocker: str = "") -> str:
     """
     slot = outcome.slot
     status = outcome.status
-    text = _texts(status)[0]
-    if status.reason is Reason.HOST_LOST and slot.run and slot.run.phase is Phase.FENCED:
-        text = _FENCED
-    elif status.reason is Reason.NOT_REQUESTED and slot.run is not None:
-        text = _NOT_STARTED if slot.run.phase is Phase.START_FAILED else _ENDED
-    elif _is_excluded(cluster, outcome):
-        text = _EXCLUDED
-    elif status.reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
-        text = "its application is on {subject}, which does not define this program"
-    elif status.reason in RETRIES and slot.update:
-        text += " (it stays on this host, because its update is unfinished)"
-    elif status.reason in RETRIES and slot.home:
-        text += _MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE
-    run = next((each for each in slot.live_runs if each.self_fence_s), None)
-    deadline_s = fenced_s(cluster, run) if run is not None else None
-    failed_hosts = failed_hosts_of(outcome)
     reported = slot.reported(slot.run) if slot.run is not None else None
-    unplaced = ""
-    if status.reason is Reason.NO_HOST_FITS and status.subject:
-        unplaced = no_local_host(cluster, slot, status.subject, status.cause)
-    elif status.reason is Reason.NO_HOST_FITS:
-        unplaced = no_host(cluster, slot, failed_hosts)
-    wait_s = math.ceil((status.deadline_s or 0.0) - cluster.now_s)
-    text = text.format(
+    fenced_run = next((each for each in slot.live_runs if each.self_fence_s), None)
+
+    text = _explanation_template(cluster, outcome).format(
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
         policy=failure_policy(slot.rule, status.reason),
         last_failure=last_failure(outcome),
-        next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",
+        next_attempt=_next_attempt(cluster, status),
         restart_limit=slot.rule.restart_limit,
         not_automatic=_why_not_automatic(slot.rule),
-        no_host=unplaced,
+        no_host=_why_unplaced(cluster, outcome),
         error=_start_error(slot, _host(outcome)),
-        failures=_start_errors(slot, failed_hosts[:HOSTS_MAX]),
-        self_fence=run.self_fence_s if run is not None else 0,
-        countdown=f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else "",
+        failures=_start_errors(slot, failed_hosts_of(outcome)[:HOSTS_MAX]),
+        self_fence=fenced_run.self_fence_s if fenced_run is not None else 0,
+        countdown=_fence_countdown(cluster, fenced_run) if fenced_run is not None else "",
         blocker=blocker or "required and is not running",
         entry=blocker or "is not ready",
         missed=missed_readiness(slot.rule, reported),
         until=_until(slot),
     )
+
+    # These clauses can apply in any state, and are empty otherwise.
     text = text.removesuffix(" ()") + _caveat(cluster, outcome)
     text += _health_restarts(outcome) + _outdated_self_fence(slot) + _stall(cluster, slot)
     link = _broken_link_of(cluster, outcome)
     return f"{text}; {link}" if link else text
+
+
+def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
+    """Return the text for a status, or a more precise one if the slot's records allow that."""
+    slot = outcome.slot
+    reason = outcome.status.reason
+    run = slot.run
+
+    if reason is Reason.HOST_LOST and run is not None and run.phase is Phase.FENCED:
+        return _FENCED
+    if reason is Reason.NOT_REQUESTED and run is not None:
+        return _NOT_STARTED if run.phase is Phase.START_FAILED else _ENDED
+    if _is_excluded(cluster, outcome):
+        return _EXCLUDED
+    if reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
+        return "its application is on {subject}, which does not define this program"
+
+    # An operator who sees retries wants to know whether the program will leave its host.
+    text = _texts(outcome.status)[0]
+    if reason in RETRIES and slot.update:
+        return text + " (it stays on this host, because its update is unfinished)"
+    if reason in RETRIES and slot.home:
+        return text + (_MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE)
+    return text
+
+
+def _next_attempt(cluster: Cluster, status: Status) -> str:
+    if not status.deadline_s or status.deadline_s <= cluster.now_s:
+        return "now"
+    return f"in {math.ceil(status.deadline_s - cluster.now_s)} s"
+
+
+def _fence_countdown(cluster: Cluster, run: RunRecord) -> str:
+    deadline_s = fenced_s(cluster, run)
+    return f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else ""
+
+
+def _why_unplaced(cluster: Cluster, outcome: SlotOutcome) -> str:
+    status = outcome.status
+    if status.reason is not Reason.NO_HOST_FITS:
+        return ""
+    if status.subject:
+        return no_local_host(cluster, outcome.slot, status.subject, status.cause)
+    return no_host(cluster, outcome.slot, failed_hosts_of(outcome))
 
 
 def last_failure(outcome: SlotOutcome) -> str:
@@ -622,33 +648,56 @@ def hint(
         info_at: returns the last reported state for a namespec and a host.
     """
     slot = outcome.slot
-    status = outcome.status
-    text = _KEEP if _duplicates(outcome) else _texts(status)[1]
-    if status.reason in _SILENT and _broken_link_of(cluster, outcome):
-        text = "repair that link"
-    if _is_excluded(cluster, outcome):
-        text = _PLACES
-    if not text and (run := _unready_run(outcome)) and run.health is HealthState.UNHEALTHY:
-        text = _UNHEALTHY
-    if status.reason is Reason.NO_HOST_FITS and status.subject and status.cause.request:
-        text = _NOT_LOCAL
-    if status.reason is Reason.NO_HOST_FITS and status.cause.kind is CauseKind.AUTORESTART:
-        text = _RECOVER if status.subject else text
-    if text == _RECOVER and status.subject not in cluster.hosts:
-        text = _START  # the host was removed from the cluster
-    if text == _RECOVER and not set(slot.candidates) - {status.subject}:
-        text = "bring {subject} back, because no other host can run it"
-    if text == _START and slot.desired.is_disabled:
-        text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
+    text = _feasible_hint(cluster, outcome, _hint_template(cluster, outcome))
     if slot.replica:
         text = text.replace("start {name}'", "start {name} --host {host}'")
+
     info = info_at(slot.namespec, _host(outcome))
     return _with_readable_log(text, cluster, outcome, info).format(
         name=slot.namespec,
         application=slot.namespec.partition(":")[0],
-        subject=status.subject,
+        subject=outcome.status.subject,
         host=_host(outcome),
     )
+
+
+def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
+    """Return the hint for the most specific cause of a status, or ''."""
+    status = outcome.status
+
+    # Only one host is allowed, because of `autorestart` or because a command has asked for LOCAL.
+    if status.reason is Reason.NO_HOST_FITS and status.subject:
+        if status.cause.kind is CauseKind.AUTORESTART:
+            return _RECOVER
+        if status.cause.request:
+            return _NOT_LOCAL
+
+    if _is_excluded(cluster, outcome):
+        return _PLACES
+    if status.reason in _SILENT and _broken_link_of(cluster, outcome):
+        return "repair that link"
+    if _duplicates(outcome):
+        return _KEEP
+    if text := _texts(status)[1]:
+        return text
+
+    # It counts as ready, but its current process fails its liveness check.
+    run = _unready_run(outcome)
+    return _UNHEALTHY if run is not None and run.health is HealthState.UNHEALTHY else ""
+
+
+def _feasible_hint(cluster: Cluster, outcome: SlotOutcome, text: str) -> str:
+    """Replace the template of a hint if its advice would not work for this program."""
+    slot = outcome.slot
+    host = outcome.status.subject
+    if text == _RECOVER and host not in cluster.hosts:
+        text = _START  # the host was removed from the cluster
+
+    if text == _RECOVER and not set(slot.candidates) - {host}:
+        return "bring {subject} back, because no other host can run it"
+    if text == _START and slot.desired.is_disabled:
+        return "run 'supvisors enable {name}', then 'supvisors start {name}'"
+    return text
 
 
 def see_errors(info: ProcessInfo, host: str) -> str:
@@ -736,12 +785,14 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
         return "is not a host of the cluster"
     if not is_allowed(cluster, slot, host):
         return _why_not_allowed(cluster, slot, host)
+
     known = cluster.host(host)
     found = obstacle(cluster, slot, host, failed_hosts)
     if known.is_stalled:
         return "has a supervisord that does not respond"
     if (link := broken_link(cluster, [host])) or found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
         return f"gets no commands, because {link}" if link else _UNAVAILABLE[known.state]
+
     if found is Obstacle.FAILED:
         return f"failed to run it{_start_error(slot, host)}"
     if found is Obstacle.DRAINED:

@@ -90,9 +90,11 @@ class Views:
         self._desired = desired
         self._slots = slots
         self._control_loop = control_loop
+
         self._progress = ProgressTracker(shared)
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
+
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, SlotOutcome] = {}
         #: The slots that are not ready, except those whose start was never requested, and those
@@ -114,10 +116,12 @@ class Views:
         # The start of a single program gives the failed ones no new prospect.
         starting = {application_of(each.slot.namespec) for each in starts if self._is_ordered(each)}
         stalled = sorted(key for name in starting for key in self._stalled.pop(name, ()))
+
         for outcome in (*changed, *filter(None, map(self._control_loop.get, stalled))):
             slot = outcome.slot
             self._irregular.discard(slot.key)
             self._early.discard(slot.key)
+
             if self._control_loop.get(slot.key) is None:
                 self._progress.forget(slot.namespec, slot.replica)
                 self._plans.forget(slot.key)
@@ -132,8 +136,10 @@ class Views:
                 else:
                     shown = self._as_shown(outcome)
                     self._progress.update_slot(shown, is_ordered=self._is_ordered(outcome))
+
                 self._unplanned[slot.key] = outcome
                 self.show_fenced_runs(slot)
+
                 status = outcome.status
                 is_regular = status.state is State.READY or status.reason is Reason.NOT_REQUESTED
                 if not is_regular or _may_be_misplaced(slot) or slot.rule.apart:
@@ -181,7 +187,10 @@ class Views:
         expired, because a former master does not know the renewals of its successor.
         """
         assignment = self._slots.committed_assignment(slot.key)
-        for run in (assignment.run, *assignment.others) if assignment is not None else ():
+        if assignment is None:
+            return
+
+        for run in (assignment.run, *assignment.others):
             if not (run.is_presumed and run.self_fence_s):
                 continue
             address = self._addresses.get(run.address)
@@ -345,44 +354,55 @@ class Views:
         process = self._processes.find(namespec)
         if process is None or process.status is None:
             return None
+
         cluster = self.cluster()
         described = self.outcomes(namespec, _HELD_BY_OTHERS)
         statuses = tuple(self.status(cluster, each) for each in described)
-        blocked = (each.text for each in statuses if each.state is State.BLOCKED)
+        places = tuple(
+            (address.name, self._why_not_on(cluster, process, address))
+            for address in self._addresses
+        )
+
         # The stored decision has the time that was left when the back-off began.
-        retried = (each.text for each in statuses if each.reason in RETRIES)
-        places = []
-        for address in self._addresses:
-            key = self._slots.key_at(namespec, address.name)
-            outcome = self._control_loop.get(key)
-            slot = outcome.slot if outcome else self._slots.slot(key)
-            failed_hosts = texts.failed_hosts_of(outcome) if outcome else ()
-            is_foreign = outcome is not None and _local_host(outcome) not in ("", address.name)
-            if is_foreign and not slot.home:
-                slot = replace(slot, home=None)  # LOCAL may be the only reason that it has no home
-            why = _why_not(cluster, slot, process, address, failed_hosts)
-            if not why and is_foreign and outcome is not None:
-                rule_name = texts.local_rule(outcome.slot, outcome.status.cause)
-                why = f"is not the host that {rule_name} allows"
-            if slot.update and slot.run is not None and not (slot.live_runs or slot.replica):
-                is_tried = address.name == slot.run.address
-                why = "" if is_tried else why or "is not used until the update is finished"
-            places.append((address.name, why))
+        if process.decision:
+            retried = (each.text for each in statuses if each.reason in RETRIES)
+            decided = next(retried, process.decision)
+        else:
+            decided = next((each.text for each in statuses if each.state is State.BLOCKED), "")
+
         newest = process.newest_info
         return ProcessExplanation(
-            process.status,
-            process.managed,
-            process.effective_rule,
-            self._processes.rule_of(process.group),
-            self._program_intent(process),
-            next(retried, process.decision) if process.decision else next(blocked, ""),
-            tuple(places),
-            newest.restarts if newest is not None else 0,
-            process.history,
-            statuses,
-            self._desired.arguments(namespec, self._addresses.local.name),
-            self._scale(process),
+            status=process.status,
+            managed=process.managed,
+            rule=process.effective_rule,
+            application_rule=self._processes.rule_of(process.group),
+            wanted=self._program_intent(process),
+            decided=decided,
+            places=places,
+            restarts=newest.restarts if newest is not None else 0,
+            transitions=process.history,
+            slots=statuses,
+            arguments=self._desired.arguments(namespec, self._addresses.local.name),
+            scale=self._scale(process),
         )
+
+    def _why_not_on(self, cluster: Cluster, process: Process, address: Address) -> str:
+        """Return why a process could not start on a host, or '' if it could."""
+        key = self._slots.key_at(process.namespec, address.name)
+        outcome = self._control_loop.get(key)
+        if outcome is None:
+            slot = self._slots.slot(key)
+            why = _why_not(cluster, slot, process, address, ())
+        else:
+            slot = outcome.slot
+            why = _why_not_with_status(cluster, outcome, process, address)
+
+        # During an update, a program that is down starts only on its previous host.
+        if slot.update and slot.run is not None and not slot.live_runs and not slot.replica:
+            if address.name == slot.run.address:
+                return ""
+            return why or "is not used until the update is finished"
+        return why
 
     def _scale(self, process: Process) -> tuple[str, int, int] | None:
         program, _ = self._slots.program_of(process)
@@ -418,6 +438,7 @@ class Views:
         is_due = status.reason is Reason.BACK_OFF and status.deadline_s is None
         if (status.state in _NEED_MASTER or is_due) and not self.is_current:
             return SlotStatus(replica, State.WAITING, "no_master", *_NO_MASTER)
+
         blocker = ""
         if status.reason is Reason.REQUIREMENT:
             blocker = self._control_loop.requirements.describe(status.subject)
@@ -426,10 +447,13 @@ class Views:
         text = texts.explain(cluster, outcome, blocker)
         hint = texts.hint(cluster, outcome, self._processes.info_at)
         details = texts.status_details(outcome, self._processes.find(status.subject))
-        for job in self.jobs() if outcome.slot.rule.schedule else ():
-            if job.record.namespec == outcome.slot.namespec:
-                is_idle = status.reason is Reason.NOT_REQUESTED
-                text = describe_job(job) if is_idle else f"{text}; {describe_job(job)}"
+
+        if outcome.slot.rule.schedule:
+            for job in self.jobs():
+                if job.record.namespec == outcome.slot.namespec:
+                    is_idle = status.reason is Reason.NOT_REQUESTED
+                    text = describe_job(job) if is_idle else f"{text}; {describe_job(job)}"
+
         reason = status.reason.value
         unmet = tuple(each.entry for each in outcome.slot.unmet if not each.is_expected)
         return SlotStatus(replica, status.state, reason, text, hint, status.subject, details, unmet)
@@ -466,6 +490,20 @@ def _urgency(outcome: SlotOutcome) -> tuple[bool, bool, bool, str]:
     """Return a sort key that is highest for a failed replica, then for an unsettled one."""
     state = outcome.status.state
     return state in FAILURES, state in UNSETTLED, state is State.READY, outcome.slot.replica
+
+
+def _why_not_with_status(
+    cluster: Cluster, outcome: SlotOutcome, process: Process, address: Address
+) -> str:
+    """Do the same as `_why_not`, but also consider the failures and the cause of the next start."""
+    slot = outcome.slot
+    failed_hosts = texts.failed_hosts_of(outcome)
+    if _local_host(outcome) in ("", address.name):
+        return _why_not(cluster, slot, process, address, failed_hosts)
+
+    # Only another host is allowed. LOCAL may be the only reason that the program has no home.
+    why = _why_not(cluster, replace(slot, home=slot.home or None), process, address, failed_hosts)
+    return why or f"is not the host that {texts.local_rule(slot, outcome.status.cause)} allows"
 
 
 def _local_host(outcome: SlotOutcome) -> str:

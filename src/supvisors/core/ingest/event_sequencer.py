@@ -197,6 +197,7 @@ class EventSequencer:
             self._outbox.emit(EventsBegin(address.name, boot, begin))
             self._catch_up(address, source)
             return
+
         incarnation = source.incarnation(boot)
         if incarnation is not None:
             incarnation.known = max(incarnation.known, number)
@@ -205,6 +206,7 @@ class EventSequencer:
             if source.unsure is None and address is not self._local:
                 source.unsure = source.incarnations[-1]
             self._add(source, len(source.incarnations), [_Incarnation(boot, 0, number)])
+
         # Start again with the host's own agent, which is the best source and may have restarted.
         source.pending = None
         source.helper = ""
@@ -225,6 +227,7 @@ class EventSequencer:
         assert incarnation is not None, (
             f"event {number} of {address.name} came before the list of {boot}"
         )
+
         if number == incarnation.published + 1 and not source.is_behind:
             incarnation.published = number
             incarnation.known = number
@@ -248,6 +251,7 @@ class EventSequencer:
             or (pending.number, pending.peer) != (history.number, peer.name)
         ):
             return  # The response is late, and the request was replaced.
+
         source.pending = None
         address = self._addresses[history.address]
         incarnation = source.oldest_incomplete()
@@ -257,6 +261,7 @@ class EventSequencer:
             or incarnation.boot != pending.boot
         ):
             return
+
         before = incarnation.published
         was_unsure = source.unsure is not None
         self._merge_incarnations(source, history.incarnations)
@@ -269,8 +274,10 @@ class EventSequencer:
             found = [
                 event.number for event in history.events if event.number > incarnation.published
             ]
-            found += [source.nearest] if source.nearest is not None else []
+            if source.nearest is not None:
+                found.append(source.nearest)
             source.nearest = min(found, default=None)
+
         self._catch_up(address, source)
 
     def retry(self, *, is_tick: bool) -> None:
@@ -280,6 +287,7 @@ class EventSequencer:
             silent = self._addresses.in_state(AddressState.SILENT)
             due = due | (silent ^ self._silent)
             self._silent = silent
+
         for address in self._addresses.of(due):
             source = self._sources.get(address.name)
             if source is None:
@@ -326,12 +334,14 @@ class EventSequencer:
             source.is_behind = incarnation is not None
             is_watched = source.is_behind or source.pending is not None
             self._behind = self._behind.with_member(address, is_watched)
+
             if (
                 incarnation is None
                 or address.state in ISOLATED_STATES
                 or source.pending is not None
             ):
                 return
+
             peer = self._next_peer(address, source)
             if peer is not None:
                 self._count += 1
@@ -342,6 +352,7 @@ class EventSequencer:
                 )
                 self._outbox.emit(FetchHistory(peer.name, query))
                 return
+
             if self._should_wait(address, source, incarnation):
                 return
             self._skip_gap(address, source, incarnation)
@@ -353,9 +364,12 @@ class EventSequencer:
         """
         if address is self._local:  # No peer can have events that the local tap has lost.
             return None
+
         running = self._addresses.in_state(AddressState.RUNNING) & self._addresses.others
         first = [p for name in (source.helper, address.name) if (p := self._addresses.get(name))]
-        first += [self._local] if self._has_stream else []
+        if self._has_stream:
+            first.append(self._local)
+
         best = None
         for peer in chain(first, self._addresses.each(running & self._holders())):
             is_able = peer in running and peer.liveness.relay is None
@@ -388,6 +402,7 @@ class EventSequencer:
             if incarnation is source.incarnations[-1]:
                 found += source.held.keys()
             last = min(found, default=incarnation.known + 1) - 1
+
             self._outbox.note(
                 "process events were lost; no host has a copy",
                 ("address", address.name),
@@ -410,10 +425,12 @@ class EventSequencer:
         boots = [boot for boot, _ in incarnations]
         if source.unsure is None or source.unsure.boot not in boots:
             return
+
         last = source.unsure
         source.unsure = None
         followed = boots.index(last.boot)
         last.known = max(last.known, incarnations[followed][1])
+
         later = [
             _Incarnation(boot, 0, number) for boot, number in reversed(incarnations[:followed])
         ]

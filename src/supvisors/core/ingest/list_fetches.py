@@ -77,6 +77,7 @@ class ListFetches:
             # A new attempt is queued again, so that unresponsive peers cannot keep every slot.
             del self._in_flight[peer]
             fetch = None
+
         if fetch is None and self._has_members and peer in self._membership.directors:
             self._begin(peer)  # a director never waits, because it sends the roster
         elif fetch is None:

@@ -87,15 +87,18 @@ class LocalTap:
             self.is_orphaned = True
             self._membership.step(local, AddressTrigger.ORPHANED)
             return
+
         assert input_.address == local.name, (
             f"the tap of {local.name} sent a record of {input_.address}"
         )
         if isinstance(input_, ProcessListLoaded):
             self._load(input_)
             return
+
         local.follow(input_)
         self._record(input_)
         self._reports.apply(local, input_)
+
         match input_:
             case ReportsChanged():
                 self._changes.update_health(local, input_)
@@ -126,6 +129,7 @@ class LocalTap:
                 loaded.reports_seq,
             )
             self._record(reset)
+
         local.load(loaded)
         self._reports.load(local, loaded, is_same_incarnation=is_same_incarnation)
         self._changes.sequencer.handle_snapshot(local, loaded.boot, loaded.number)

@@ -52,6 +52,7 @@ class MemberState:
         self._desired = desired
         self._must_discard = False
         self._rules = rules
+
         #: The master's agent and its version, of the last complete response and the last request.
         self._received = _NOTHING
         self._requested = _NOTHING
@@ -96,20 +97,24 @@ class MemberState:
         master = self._leadership.master
         if master is None or master.heartbeat is None:
             return
+
         is_promoted = self._directors.includes(self._local.name)  # its saved roster is the new one
         if self._must_discard and master.heartbeat.table_batch and not is_promoted:
             self._must_discard = False
             self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
             self._outbox.emit(SaveTable(_NO_TABLE))
+
         if not master.heartbeat.table_batch and any(
             cause.accepted_by == self._local.name for each in self._desired for cause in each.causes
         ):
             return  # until the master has loaded the table, these commands would seem undelivered
+
         latest = master.incarnation, master.heartbeat.desired_version
         is_current = self._received[0] == master.incarnation and self._received >= latest
         # A later version causes no second request, which would add to a busy master's backlog.
         is_requested = self._requested[0] == master.incarnation
         is_awaited = is_requested and self._clock.now < self._requested_s + TIMEOUT_S
+
         if not is_current and not is_awaited:
             self._requested = latest
             self._requested_s = self._clock.now
@@ -126,26 +131,33 @@ class MemberState:
         if snapshot.roster:  # only a promoted member asks for it
             self._director_changes.handle_roster(response)
             return
+
         if snapshot.rules is not None:
             self._rules.replace(snapshot.rules)
         self.unmet_requires = frozenset(snapshot.unmet_requires)
+
         desired = self._desired
         desired.merge(snapshot.desired)
         desired.raise_timestamp(snapshot.timestamp)
         locations = {location.namespec: location for location in snapshot.locations}
         for namespec in desired.locations | locations:
             desired.set_location(namespec, locations.get(namespec))
+
+        # The response is complete if the master already knew this host's newest programs.
         is_complete = (
             snapshot.tap_boot == self._local.stream.boot and snapshot.tap_seq >= self._listed_seq
         )
-        for cause in desired.discard_undelivered(snapshot.desired) if is_complete else ():
-            self._outbox.note(
-                "command discarded, because this host was demoted before a master had received it",
-                ("command", cause.kind.value),
-                ("name", cause.subject or cause.address),
-                level="warn",
-                code="command_discarded",
-            )
+        if is_complete:
+            for cause in desired.discard_undelivered(snapshot.desired):
+                self._outbox.note(
+                    "command discarded, because this host was demoted before a master had "
+                    "received it",
+                    ("command", cause.kind.value),
+                    ("name", cause.subject or cause.address),
+                    level="warn",
+                    code="command_discarded",
+                )
+
         version = snapshot.tap_number or 0
         self._received = (response.incarnation, version) if is_complete else _NOTHING
         self._requested = _NOTHING

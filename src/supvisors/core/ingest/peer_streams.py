@@ -60,6 +60,7 @@ class PeerStreams:
         self._losses = coordinator.losses
         self._desired = desired
         self._addresses = shared.addresses
+
         self._asked_about: dict[Address, AddressSet] = {}
         #: The peers that were asked for a new snapshot. The bus buffers their records meanwhile.
         self._awaited = NO_ADDRESSES
@@ -74,6 +75,7 @@ class PeerStreams:
             limits.connect_s,
             has_members=coordinator.directors.has_members,
         )
+
         self._directors = coordinator.directors
         self._director_changes = coordinator.director_changes
         self._table = coordinator.table
@@ -156,8 +158,10 @@ class PeerStreams:
         received_hosts = None
         if via is not None and not self._directors.includes(via):
             return
+
         if peer not in self._paged:
             self._received_lost.pop(peer, None)
+
         asked = self._addresses[via] if via is not None else peer
         if asked not in self._membership.needs_long_form:
             listed = self._addresses.all - self._losses.unlisted
@@ -166,6 +170,7 @@ class PeerStreams:
             )
         if peer in self._ahead:  # index sets are meaningless while the rosters differ
             received_hosts = HostSets(roster=True)
+
         self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole, via, received_hosts))
 
     def _unlisted(self, peer: Address) -> AddressSet:
@@ -191,21 +196,25 @@ class PeerStreams:
             return
         if not peer.is_followed:
             return
+
         if fetched.incarnation != peer.incarnation:
             if peer.liveness.relay is None:
                 return
             self._membership.introduce(peer, fetched.incarnation, peer.secret)
+
         snapshot = fetched.peer_list
         self._enrolment.merge(snapshot.roster)
         if self._addresses.get(peer.name) is None:  # it has removed itself
             return
         self._merge_desired(peer, snapshot)
+
         self._catch_up(peer, snapshot.recent)
         is_same_incarnation = peer.stream.boot == snapshot.tap_boot
         peer.stream.boot = snapshot.tap_boot
         peer.stream.seq = snapshot.tap_seq
         peer.stream.has_gap = False
         peer.stream.number = snapshot.tap_number
+
         self._reports.load(peer, snapshot, is_same_incarnation=is_same_incarnation)
         has_new_hosts = self._apply_hosts(peer, snapshot, leads)
         is_whole = peer not in self._paged
@@ -213,10 +222,12 @@ class PeerStreams:
         peer.stream.loaded_incarnation = fetched.incarnation
         if is_whole:
             self._membership.step(peer, AddressTrigger.CHECKED)
+
         self._changes.sequencer.handle_snapshot(
             peer, snapshot.tap_boot, peer.stream.number, snapshot.recent
         )
         self._publisher.loading(peer)
+
         if is_whole:
             self._lists.done(peer)
         elif has_new_hosts:  # otherwise each duplicate page would double the requests
@@ -246,6 +257,7 @@ class PeerStreams:
             return
         if not self._accepts_records(peer, received.incarnation):
             return
+
         peer.stream.has_gap = False
         match received.record:
             case HostLost() | HostRecovered() as loss:
@@ -286,6 +298,7 @@ class PeerStreams:
             self._outbox.note("a host has too many programs", ("address", peer.name), level="warn")
             peer.stream.invalidate()
             return
+
         peer.stream.seq = record.seq
         self._reports.apply(peer, record)
         match record:

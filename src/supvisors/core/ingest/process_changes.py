@@ -102,8 +102,10 @@ class ProcessChangeHandler:
                 code = "supervisord_reloaded"
                 infos = record.processes
                 group = None
+
         if group is not None:
             facts.append(("group", group))
+
         touched = self._processes.replace(address, infos, group)
         self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)), code=code)
         self._publisher.processes(touched)
@@ -131,6 +133,7 @@ class ProcessChangeHandler:
         cause = info.cause(process.rule)
         if address is self._local and cause.code is CauseCode.CRASH:
             self._note_failure(process, change)
+
         state = info.state
         address.stream.number = change.number
         self.sequencer.publish(
@@ -148,6 +151,7 @@ class ProcessChangeHandler:
             ),
             ProcessFacts.of(info.exit, info.restarts, cause),
         )
+
         self._publisher.process(process)
         self._publisher.loading(address)
         self._observer.changed(address, process, before, info)
@@ -157,7 +161,7 @@ class ProcessChangeHandler:
             "process failed",
             ("process", process.namespec),
             ("state", change.state.name),
-            *(_facts_of(change.exit) if change.exit is not None else ()),
+            *_facts_of(change.exit),
             level="warn",
         )
 
@@ -170,6 +174,7 @@ class ProcessChangeHandler:
                 "state change of a process that was not in its host's process list; process added"
             )
             self._outbox.note(reason, ("address", address.name), ("process", name), level="warn")
+
         self._outbox.note(
             "process changed state",
             ("address", address.name),
@@ -177,12 +182,15 @@ class ProcessChangeHandler:
             ("from", _STATE_NAMES[before.state] if before is not None else None),
             ("to", _STATE_NAMES[change.state]),
             ("seq", change.seq),
-            *(_facts_of(change.exit) if change.exit is not None else ()),
+            *_facts_of(change.exit),
             level="debug",
         )
 
 
-def _facts_of(exit_facts: ExitFacts) -> tuple[tuple[str, LogValue], ...]:
+def _facts_of(exit_facts: ExitFacts | None) -> tuple[tuple[str, LogValue], ...]:
+    if exit_facts is None:
+        return ()
+
     facts: tuple[tuple[str, LogValue], ...] = (
         ("code", exit_facts.code),
         ("signal", exit_facts.signal),

@@ -118,18 +118,21 @@ class Backups:
         coordinator = self._coordinator
         names = self._control_loop.applications
         outcomes = [each for name in names for each in self._control_loop.of_application(name)]
+
         unrepeatable = {
             scope
             for outcome in outcomes
             if self._is_unrepeatable(outcome)
             for scope in _scopes(outcome.slot.namespec, outcome.slot.replica)
         }
+
         # The stop of a pattern would also apply to the applications that were added since.
         named = (record for record in self._desired if not is_pattern_scope(record.name))
         records = [
             *(self._saved(record, unrepeatable) for record in named),
             *filter(None, map(_local_stop, outcomes)),
         ]
+
         return Backup(
             cluster_id=cluster_id,
             taken_ns=self._clock.wall_ns,
@@ -160,6 +163,7 @@ class Backups:
         if is_stopped and ":" in record.name:
             # The start of a wider scope may have ended the stop, and may be left out of the backup.
             is_stopped = self._desired.of_slot(record.name, record.address).is_stopped
+
         return DesiredState(
             record.name,
             record.address,
@@ -181,6 +185,7 @@ class Backups:
         if plan.waiting_for and not is_hosts_only:
             text = f"{', '.join(plan.waiting_for)} has stopped reporting. Hint: try again"
             raise RequestRejectedError("FAILED", text)
+
         coordinator = self._coordinator
         if plan.entries:
             coordinator.enrolment.restore(plan.entries)
@@ -189,6 +194,7 @@ class Backups:
             coordinator.absences.write(name, True, self._clock.wall_ns)
         if is_hosts_only:
             return []
+
         # One batch makes all records take effect together, under this master or the next one.
         written: list[DesiredState | RulesRecord] = [plan.rules] if plan.rules else []
         for key, record in plan.desired.items():
@@ -196,6 +202,7 @@ class Backups:
             written.append(latest.merge(record) if isinstance(latest, DesiredState) else record)
             # A command or the end of a run that comes before the commit must count as later.
             self._desired.raise_timestamp(record.timestamp)
+
         for each in (*written, *plan.assignments):
             self._table.write(each)
         for assignment in plan.assignments:
@@ -216,7 +223,10 @@ class Backups:
             self._plan_completion(plan, assignment)
         if plan.rules is not None or any(each.start.timestamp for each in plan.desired.values()):
             plan.waiting_for = self._silent_hosts(plan)
-        for process in self._processes if plan.rules or plan.desired else ():
+        if not plan.rules and not plan.desired:
+            return plan
+
+        for process in self._processes:
             if rules.is_managed(process.group):
                 is_single = rules.process(process.group, process.name).single
                 for replica in [""] if is_single else [host.name for host in sorted(process.infos)]:
@@ -266,11 +276,13 @@ class Backups:
                 else:
                     plan.entries.append(entry)
                     plan.host_changes.append(f"remove the host {name}")
+
         if set(backup.directors) != set(coordinator.directors.names):
             plan.skipped.append(
                 f"the directors, which were {', '.join(backup.directors) or 'all hosts'}: a "
                 "restore never changes them"
             )
+
         for name in backup.absent:
             host = self._addresses.get(name)
             is_up = host is not None and host.state is AddressState.RUNNING
@@ -327,7 +339,10 @@ class Backups:
 
     def _would_fail_over(self, name: str, rules: RuleBook) -> bool:
         host = self._addresses.get(name)
-        for process in self._processes.known_to(host) if host is not None else ():
+        if host is None:
+            return False
+
+        for process in self._processes.known_to(host):
             rule = rules.process(process.group, process.name)
             is_only_copy = [each.name for each in process.alive] == [name]
             if is_only_copy and rules.is_managed(process.group) and rule.single:
@@ -363,20 +378,26 @@ class Backups:
         current = self._desired.get(saved.name, saved.address)
         blank = DesiredState(saved.name, saved.address)
         name = " on ".join(filter(None, (saved.name, saved.address)))
+
         if saved.stop.timestamp > max(current.start.timestamp, current.stop.timestamp):
             stop = saved.stop if saved.name else replace(saved.stop, kind=CauseKind.RESTORED_DRAIN)
             plan.add(replace(blank, stop=stop))
-            plan.changes.append(
-                f"stop {name}, unless it was started again since" if saved.name else f"drain {name}"
-            )
-            plan.skipped += () if saved.name else self._programs_left_on(name, rules)
+            if saved.name:
+                plan.changes.append(f"stop {name}, unless it was started again since")
+            else:
+                plan.changes.append(f"drain {name}")
+                plan.skipped += self._programs_left_on(name, rules)
+
         if saved.disable.timestamp > max(current.enable.timestamp, current.disable.timestamp):
             plan.add(replace(blank, disable=saved.disable))
             plan.changes.append(f"disable {name}")
+
         if saved.scale > self._desired.counts.get(saved.scale.subject, NO_CAUSE):
             plan.add(replace(blank, scale=saved.scale, surplus=saved.surplus))
             change = f"scale {saved.scale.subject} to {saved.scale.count}"
-            plan.changes += [] if change in plan.changes else [change]
+            if change not in plan.changes:
+                plan.changes.append(change)
+
         is_later = saved.start.timestamp > current.start.timestamp
         if is_later and rules.is_managed(application_of(saved.name)) and not current.is_stopped:
             plan.add(replace(blank, start=saved.start))
@@ -384,7 +405,10 @@ class Backups:
 
     def _programs_left_on(self, name: str, rules: RuleBook) -> Iterator[str]:
         host = self._addresses.get(name)
-        for process in self._processes.known_to(host) if host is not None else ():
+        if host is None:
+            return
+
+        for process in self._processes.known_to(host):
             is_single = rules.process(process.group, process.name).single
             if host in process.alive and rules.is_managed(process.group) and is_single:
                 yield (
@@ -419,6 +443,8 @@ class Backups:
         after = self._after(plan, process, replica, rules)
         runs = self._runs(namespec, replica)
         newest = max(runs, key=lambda run: run.generation, default=None)
+
+        # The backup would stop the program. A start since the backup must hold.
         if after.is_stopped:
             if before.is_stopped or newest is None or newest.generation <= after.stop.timestamp:
                 return
@@ -428,6 +454,8 @@ class Backups:
             plan.add(replace(blank, start=start))
             plan.skipped.append(f"the stop of {name}: it was started again since")
             after = replace(after, start=start)
+
+        # The backup would start the program. A stop or an end since the backup must hold.
         if after.start.timestamp <= before.start.timestamp:
             return
         is_active = any(run.phase in ACTIVE_PHASES for run in runs)  # perhaps on a lost host

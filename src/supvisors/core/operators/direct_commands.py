@@ -84,6 +84,7 @@ class DirectCommands:
         parts = [_Target(name, address, self._run(name, address)) for name, address in targets]
         deadline_s = self._clock.now + LIMIT_S
         self._commands.append(_Command(is_start, parts, waits, deadline_s, done, arguments))
+
         for part in parts:
             action: RpcAction = "start" if is_start else "stop"
             on_response = partial(setattr, part, "response")
@@ -117,14 +118,17 @@ class DirectCommands:
         responses = [part.response for part in command.parts if part.response is not None]
         if len(responses) < len(command.parts):
             return None
+
         ignored = ("",) if command.is_start else ("", "NOT_RUNNING")
         if faults := [response for response in responses if response.fault not in ignored]:
             text = "; ".join(dict.fromkeys(response.text for response in faults))
             return CallResult("", faults[0].fault, text)
+
         result_of = self._start_result if command.is_start else self._stop_result
         results = [result_of(command, part) for part in command.parts]
         if command.arguments and all(self._is_new(part) for part in command.parts):
             self._store_arguments(command)
+
         if None in results:
             return None
         text = "; ".join(filter(None, results))
@@ -143,10 +147,12 @@ class DirectCommands:
         run = self._run(part.namespec, part.address)
         if run is None or not self._is_new(part):
             return None
+
         if not command.waits or run.phase is Phase.COMPLETED:
             return ""
         if run.has_started and not run.awaits_readiness:
             return ""
+
         rule = self._processes.program_rule(part.namespec)
         info = self._processes.info_at(part.namespec, part.address.name)
         hint = f". Hint: {texts.see_errors(info, part.address.name)}" if info is not None else ""

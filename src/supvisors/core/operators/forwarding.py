@@ -101,8 +101,10 @@ class RequestForwarder:
         self._waiting = waiting
         self._rules = rules
         self._execute = execute
+
         self._direct = DirectCommands(shared, coordinator.calls, desired)
         self._roles = RoleChanges(shared, coordinator, self._send_to_master)
+
         self._uncommitted: list[_Uncommitted] = []
         self._unconfirmed: list[_Unconfirmed] = []
         #: The requests whose extra arguments this host stores as soon as the master accepts them.
@@ -120,12 +122,14 @@ class RequestForwarder:
                 continue
             self._uncommitted.remove(each)
             each.done(result)
+
         for waiting in list(self._unconfirmed):
             while waiting.hosts and self._has_confirmed(waiting.hosts[-1], waiting.rules):
                 waiting.hosts.pop()
             if not waiting.hosts or self._clock.now >= waiting.deadline_s:
                 self._unconfirmed.remove(waiting)
                 self._respond(waiting.request, CallResult(""))
+
         self._direct.respond()
         self._roles.respond()
         self._waiting.respond()
@@ -216,11 +220,13 @@ class RequestForwarder:
     ) -> None:
         number, _, chosen = response.result.partition(" ")
         timestamp = int(number) if number.isdecimal() else 0
+
         if request.action == "start_any_process":
             request = replace(request, action="start_process", names=(chosen,))
         if request.keeps_arguments and timestamp:
             self._store_arguments(request, timestamp)
         self._with_arguments.discard(request.by)
+
         if request.action == "restart_process" and request.address and response.result == "0":
             self._restart_duplicates(input_, request)
         elif response.fault or not input_.wait or not timestamp:
@@ -331,6 +337,7 @@ class RequestForwarder:
             text = f"{address.name} is {address.state.name} and cannot be queried"
             self._respond(query.request, CallResult("", "FAILED", text))
             return
+
         on_response = partial(self._respond, query.request)
         patience_s = CHECK_TIMEOUT_S if query.action == "check" else TIMEOUT_S
         self._calls.call(

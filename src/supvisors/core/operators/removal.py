@@ -81,11 +81,13 @@ class HostRemovals:
         """As the master, remove all hosts of a request or none; raises `RequestRejectedError`."""
         if not self._coordinator.table.is_writable:  # its copy may lack runs or a promotion
             raise MasterNotReadyError
+
         names = tuple(dict.fromkeys(request.names))
         for name in names:
             if self._addresses.get(name) is None:
                 text = f"{name} is not a host of this cluster: 'supvisors status' lists the hosts"
                 raise RequestRejectedError("FAILED", text)
+
         previews = self.preview(names)
         for each in previews:
             if request.argument == ONLY_DEAD and not each.is_dead:
@@ -94,11 +96,13 @@ class HostRemovals:
             if each.problem:
                 raise RequestRejectedError("FAILED", each.problem)
         self._check_remaining_hosts(names)
+
         for each in previews:
             if each.unconfirmed:
                 facts = ("address", each.name), ("processes", ", ".join(each.unconfirmed))
                 reason = "removing a lost host on which programs may still be running"
                 self._outbox.note(reason, *facts, level="warn")
+
         self._coordinator.enrolment.remove(names)
 
     def _check_remaining_hosts(self, names: Sequence[str]) -> None:
@@ -143,6 +147,7 @@ class HostRemovals:
         why_not = self._coordinator.director_changes.why_busy(name)
         if why_not := why_not or self._coordinator.enrolment.why_not_remove(name):
             return why_not
+
         known = self._processes.known_to(address)
         running = assigned | {p.namespec for p in known if p.managed and p.is_alive_at(address)}
         if running:
@@ -153,6 +158,7 @@ class HostRemovals:
                 f"{', '.join(sorted(running))} may still be running on {name}, and removing the "
                 f"host could cause a second copy to start elsewhere. Hint: {fix}"
             )
+
         is_awaited = address.state in (AddressState.UNKNOWN, AddressState.CHECKING)
         is_unlisted = address in self._coordinator.losses.unlisted
         if is_awaited and is_unlisted and not self._coordinator.absences.is_absent(name):

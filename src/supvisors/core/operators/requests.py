@@ -92,6 +92,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
     """Build the `Cause` record that attributes starts and stops to an operator's request."""
     if request.action in ("restart", "shutdown"):
         return Cause(timestamp, CauseKind.CLUSTER_END, request.by, request.operator, request.action)
+
     kind = CauseKind.MOVE if request.action == "keep" else CauseKind(request.action)
     names = request.names
     is_host = kind in (CauseKind.DRAIN, CauseKind.UNDRAIN)
@@ -121,6 +122,7 @@ class Requests:
         self._desired = desired
         self._slots = slots
         self._control_loop = control_loop
+
         self._by_action: dict[str, Callable[[Request, Cause], _Records]] = {
             "start_application": self._start_application,
             "stop_application": self._stop_application,
@@ -150,6 +152,7 @@ class Requests:
         """
         if request.action == "start_any_process":
             return self._start_any(request, timestamp)
+
         cause = cause_of(request, timestamp)
         if cause.address and self._addresses.get(cause.address) is None:
             text = (
@@ -157,13 +160,17 @@ class Requests:
                 "to list the hosts"
             )
             raise RequestRejectedError("BAD_NAME", text)
-        for name in request.names if request.argument and not request.keeps_arguments else ():
-            if refused := rejections.extra_arguments(name, self._desired.allowed(name)):
-                raise RequestRejectedError("FAILED", refused)
+
+        if request.argument and not request.keeps_arguments:
+            for name in request.names:
+                if refused := rejections.extra_arguments(name, self._desired.allowed(name)):
+                    raise RequestRejectedError("FAILED", refused)
+
         records = list(self._by_action[request.action](request, cause))
         if cause.address and (arriving := [each.name for each in records if each.move.timestamp]):
             self._check_fit_together(arriving, cause.address)
         self._check_placement(records, cause)
+
         # In `start --all`, a blocked program must not keep the other applications from starting.
         if (
             self._control_loop.requirements.index.dependents
@@ -262,11 +269,14 @@ class Requests:
     def _start(self, request: Request, cause: Cause) -> _Records:
         processes = self._enabled(request)
         missing = [process for process in processes if not self._runs(process, request.address)]
-        for process in processes if request.address else ():
-            self._check_not_elsewhere(process, request.address)
+
+        if request.address:
+            for process in processes:
+                self._check_not_elsewhere(process, request.address)
         if not missing:
             text = f"{', '.join(request.names)} is already running"
             raise RequestRejectedError("ALREADY_STARTED", text)
+
         yield from self._start_surplus(request, cause)
         for process in missing:
             slots = self._targets(process, request.address, cause)
@@ -310,6 +320,7 @@ class Requests:
             raise RequestRejectedError(
                 "BAD_ARGUMENTS", rejections.bad_pattern(text, error)
             ) from None
+
         processes = (each for each in self._processes if each.group not in OWN_GROUPS)
         found = [each for each in processes if pattern.matches(each.namespec)]
         if not found:
@@ -333,19 +344,25 @@ class Requests:
         if not processes:
             text = f"none of {', '.join(request.names)} is running"
             raise RequestRejectedError("NOT_RUNNING", text)
+
         if request.address and any(process.in_conflict for process in processes):
             self._check_duplicates(request)
             return
-        yield from () if cause.at_a_time else self._start_surplus(request, cause)
+
+        if not cause.at_a_time:
+            yield from self._start_surplus(request, cause)
+
         for process in processes:
             if cause.at_a_time:
                 self._check_not_restarting(process)
             if request.address:
                 self._check_not_elsewhere(process, request.address)
+
             slots = self._targets(process, request.address, cause)
             self._check_starts_at_caller(request, slots, cause)
             if request.argument:
                 yield self._arguments(process, request, cause)
+
             start = NO_CAUSE if cause.at_a_time and process.managed else cause
             if start is cause and not request.address:
                 yield from self._keep_stopped_replicas(process, cause)
@@ -369,6 +386,7 @@ class Requests:
                 if host:
                     self._check_runs_on(process, host)
                 yield DesiredState(name, stop=cause)
+
         if request.is_for_all:  # for the programs that no host has reported to this agent
             yield from self._stop_all(request, cause)
 
@@ -393,6 +411,7 @@ class Requests:
                     f"--host HOST' and 'supvisors start {name} --host HOST'"
                 )
                 raise RequestRejectedError("FAILED", text)
+
             if process.rule.wait_exit or process.rule.schedule:
                 kind = "scheduled" if process.rule.schedule else "wait_exit"
                 text = (
@@ -400,6 +419,7 @@ class Requests:
                     f"ended, run 'supvisors start {name} --host {cause.address}'"
                 )
                 raise RequestRejectedError("FAILED", text)
+
             outcome = self._control_loop.get(slot_key(name))
             awaits_host = outcome is not None and outcome.status.reason is Reason.HOST_SHUT_DOWN
             if not process.awake and not awaits_host:
@@ -408,6 +428,7 @@ class Requests:
                     f"start {name} --host {cause.address}'"
                 )
                 raise RequestRejectedError("NOT_RUNNING", text)
+
             is_there = cause.address in self._active_hosts(process)
             if not is_there:
                 self._enabled(replace(request, names=(name,)))
@@ -421,23 +442,27 @@ class Requests:
         settled = [each.slot for each in outcomes if len(each.slot.live_runs) == 1]
         occupancy = Occupancy(cluster, settled)
         kept = Counter(slot.live_runs[0].address for slot in settled)
+
         processes = map(self._find, request.names)
         for process in sorted(processes, key=lambda each: (not each.rule.apart, len(each.awake))):
             name = process.namespec
             if not process.in_conflict:
                 raise RequestRejectedError("FAILED", rejections.not_in_conflict(name))
+
             hosts = self._active_hosts(process)
             slot = occupancy.apply(self._control_loop.slot(slot_key(name)))
             allowed = (each for each in hosts if each in slot.candidates)
             harmless = (None, Obstacle.OVERLOADED)  # the loading still includes the duplicates
             fitting = [each for each in allowed if obstacle(cluster, slot, each) in harmless]
             host = cause.address or min(fitting or hosts, key=kept.__getitem__, default="")
+
             if host not in hosts:
                 text = (
                     f"{name} has no copy to keep on {cause.address}. Hint: choose one of "
                     f"{', '.join(hosts)}"
                 )
                 raise RequestRejectedError("NOT_RUNNING", text)
+
             self._check_host(process, host, starts=False)
             if partner := slot.partner_on(cluster.node(host)):
                 text = (
@@ -445,6 +470,7 @@ class Requests:
                     "Hint: keep each of them on another machine, or stop one"
                 )
                 raise RequestRejectedError("FAILED", text)
+
             occupancy.add(slot, host)
             kept[host] += 1
             yield DesiredState(name, move=replace(cause, address=host))
@@ -455,17 +481,23 @@ class Requests:
         """Return the program or replicas to start or restart, after checking that a host fits."""
         name = process.namespec
         anywhere = self._control_loop.slot(slot_key(name))
+
         if host:
             self._check_host(process, host, starts=True)
             return [self._slots.slot(self._slots.key_at(name, host))]
+
         if process.managed and process.rule.single:
             self._check_fits(anywhere)
             return [anywhere]
+
         hosts = [address.name for address in process.alive]
         if not hosts:
             self._check_fits(anywhere)
+
         if process.managed:
             return [outcome.slot for outcome in self._control_loop.of_program(name).values()]
+
+        # An unmanaged program that runs nowhere starts on one host, which is chosen now.
         if not hosts:
             application = self._control_loop.application(application_of(name), ())
             self._check_local_host(application, anywhere, cause)
@@ -619,24 +651,29 @@ class Requests:
         """Reject a start, restart or move that LOCAL or the home of an application rules out."""
         if cause.kind not in _PLACING:
             return
+
         named: dict[str, set[str]] = {}
         for record in records:
             if record.generation and self._slots.is_managed(application_of(record.name)):
                 named.setdefault(application_of(record.name), set()).add(record.name)
+
         cluster = self._slots.cluster(may_act=False)
         for name, scopes in named.items():
             application = self._control_loop.application(name, ())
             is_local = strategy_of(cluster, application, cause) is StartingStrategy.LOCAL
             if not is_local and not application.rule.is_colocated:
                 continue
+
             keys = sorted(each.slot.key for each in self._control_loop.of_application(name))
             application = self._control_loop.application(name, keys, records)
             slots = [slot for slot in application.slots if _is_placed_by(slot, scopes, cause)]
             _check_apart(s for s in slots if local_host(cluster, application, s, cause))
+
             if slots and application.rule.is_colocated:
                 names = {slot.namespec for slot in slots}
                 unit = [s for s in application.slots if s.namespec in names or not s.rule.schedule]
                 slots = Homes(cluster, application, unit).for_request(names, cause)
+
             for slot in slots:
                 self._check_local_host(application, slot, cause)
                 self._check_home(slot, cause.address)
@@ -656,12 +693,14 @@ class Requests:
         self, request: Request, slots: Sequence[Slot], cause: Cause
     ) -> None:
         """Reject a start that may take place on another host than the one with its arguments."""
-        for slot in slots if request.keeps_arguments else ():
+        if not request.keeps_arguments:
+            return
+
+        for slot in slots:
             application = self._control_loop.application(application_of(slot.namespec), ())
             host = local_host(self._slots.cluster(may_act=False), application, slot, cause)
-            if cause.issued_at not in (host, cause.address) and slot.candidates != (
-                cause.issued_at,
-            ):
+            is_only_candidate = slot.candidates == (cause.issued_at,)
+            if cause.issued_at not in (host, cause.address) and not is_only_candidate:
                 text = rejections.extra_arguments(slot.namespec, ExtraArgs.LOCAL)
                 raise RequestRejectedError("FAILED", text)
 

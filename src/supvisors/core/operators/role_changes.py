@@ -127,10 +127,12 @@ class RoleChanges:
             return "no master has taken over yet"
         if parts.heartbeats.sent_directors_stamp != parts.directors.stamp:
             return "this host has not confirmed it to the master yet"
+
         host = self._addresses.get(name)
         is_director = name in parts.directors.names
         if host is None or not (is_director or host in parts.membership.presumed_alive):
             return ""  # a demoted host may be down
+
         heartbeat = host.heartbeat
         if (
             heartbeat is None

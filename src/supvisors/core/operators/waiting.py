@@ -37,6 +37,8 @@ _RESTARTS: Final = ("restart_process", "rolling_restart", "restart_application")
 _MOVES: Final = ("move", "keep")
 _AFTER_CRASH: Final = (CauseKind.CRASH, CauseKind.FAILURE_RESTARTS_APPLICATION)
 _REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
+#: The requests that fail if a required program is disabled and down.
+_NEED_REQUIRED_PROGRAMS: Final = ("start_application", "restart_sequence", *_RESTARTS)
 
 
 @dataclass(slots=True)
@@ -141,25 +143,31 @@ class WaitingRequests:
     def _result(self, wait: _Wait) -> CompleteRequest | None:
         if not self._control_loop.is_up_to_date:
             return None
+
+        # Check the slots that were unsettled last time first, which is much cheaper than all.
         while wait.unsettled:
             outcome = self._control_loop.get(wait.unsettled[-1])
             if outcome is not None and not self._has_settled(wait, outcome):
                 return None
             wait.unsettled.pop()
+
         outcomes = list(self._outcomes(wait))
         if not self._has_arrived(wait, outcomes):
             return None
+
         resumes_jobs = wait.request.action in ("start_application", "restart_application")
         outcomes = [each for each in outcomes if not (resumes_jobs and each.slot.rule.schedule)]
         wait.unsettled = [each.slot.key for each in outcomes if not self._has_settled(wait, each)]
         if wait.unsettled:
             return None
+
         problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
         problems += self._missing_applications(wait.request)
         if not problems:
             return CompleteRequest(wait.request_id, result=wait.result)
         if wait.request.action not in _STOPS and not self._has_masters_view():
             return None
+
         if len(problems) > PROBLEMS_MAX:
             problems[PROBLEMS_MAX:] = [f"and {len(problems) - PROBLEMS_MAX} more"]
         if wait.request.action == "drain":
@@ -242,32 +250,53 @@ class WaitingRequests:
         return any(command.timestamp >= wait.timestamp for command in commands)
 
     def _has_settled(self, wait: _Wait, outcome: SlotOutcome) -> bool:
+        """Return whether a request no longer waits for a slot, whether it has succeeded or not.
+
+        No request waits for a run on an unreachable host.
+        """
         action = wait.request.action
         slot = outcome.slot
         state = outcome.status.state
         run = slot.run
         if run is not None and not self._is_reported(outcome, run):
             return False
+
+        # A stop waits until the runs have ended, unless a later start has overridden it.
         if action in _STOPS:
-            is_reachable = any(self._is_reachable(each) for each in slot.live_runs)
-            return not (state in IN_PROGRESS and is_reachable and _is_ending(outcome))
+            is_stopping = state in IN_PROGRESS and _is_ending(outcome)
+            return not (is_stopping and any(map(self._is_reachable, slot.live_runs)))
+
+        # The new process of a rolling restart must survive its healthy time.
         if action == "rolling_restart" and outcome.is_on_probation:
             return _has_crashed_since(wait, outcome)
-        if state is State.OUTDATED and (
-            action in _REPLACEMENTS or _is_not_restarted(wait, outcome)
-        ):
+
+        # The run waits for its turn to be replaced.
+        is_to_be_replaced = action in _REPLACEMENTS or _is_not_restarted(wait, outcome)
+        if state is State.OUTDATED and is_to_be_replaced:
             return run is not None and not self._is_reachable(run)
-        if action in _MOVES and any(not each.is_active for each in slot.live_runs):
-            return outcome.status.reason is Reason.STOP_OVERDUE
-        if action == "drain" and state is State.READY:  # a duplicate or a job may have yet to end
+
+        if action in _MOVES:
+            return self._has_move_settled(outcome)
+
+        # A drain also waits for a duplicate that is stopping, and for a scheduled job that runs.
+        if action == "drain" and state is State.READY:
             ending = (each for each in slot.live_runs if slot.rule.schedule or not each.is_active)
             return not any(map(self._is_reachable, ending))
-        if action in _MOVES and len(slot.live_runs) > 1:
-            return not all(map(self._is_reachable, slot.live_runs))
+
+        # The start of an init job by name does not wait for the job's end.
         if state is State.STARTING and action in ("start_process", "restart_process"):
-            # It does not wait for an init job's end.
             return run is not None and run.has_started and not run.awaits_readiness
+
         return state not in IN_PROGRESS
+
+    def _has_move_settled(self, outcome: SlotOutcome) -> bool:
+        """Return whether `move` or `conciliate --keep` has left a single copy, or cannot."""
+        runs = outcome.slot.live_runs
+        if not all(run.is_active for run in runs):
+            return outcome.status.reason is Reason.STOP_OVERDUE
+        if len(runs) > 1:
+            return not all(map(self._is_reachable, runs))
+        return outcome.status.state not in IN_PROGRESS
 
     def _is_reachable(self, run: RunRecord) -> bool:
         host = self._slots.hosts.get(run.address)
@@ -302,35 +331,47 @@ class WaitingRequests:
         """Return why a program did not end up in the requested state, or '' if it did."""
         request = wait.request
         slot = outcome.slot
-        status = outcome.status
         name = slot.namespec
         hosts = ", ".join(run.address for run in slot.live_runs)
+
+        # It should be down.
         if request.action in _STOPS or _is_left_out(request, outcome):
             return self._stop_problem(outcome, hosts)
+
+        # It should have been stopped and started again, but is disabled or a replica.
         left = texts.left_running(slot, is_drain=request.action == "drain")
         if left and request.action in (*_RESTARTS, "drain"):
             return left
+
         if request.healthy_s and _has_crashed_since(wait, outcome):
             return f"{name} exited after its restart. Hint: run 'supvisors tail {name}'"
-        host = request.address or (slot.desired.move.address if request.action == "keep" else "")
-        is_named = not host or slot.replica or hosts in ("", host)
-        if not is_named and (request.action in _MOVES or not _runs_on(outcome, host)):
-            return self._elsewhere_problem(outcome, host, hosts)
+
+        if named_host := _missed_host(request, outcome):
+            return self._elsewhere_problem(outcome, named_host, hosts)
+
         if _is_as_requested(wait, outcome) or self._is_surplus_replica(wait, outcome):
             return ""
+        return self._status_problem(outcome, hosts)
+
+    def _status_problem(self, outcome: SlotOutcome, hosts: str) -> str:
+        """Return the explanation of a status that is not the requested one."""
+        name = outcome.slot.namespec
+        status = outcome.status
         if status.state is State.DISABLED:
             return rejections.disabled(name)
         if status.state is State.OUTDATED and status.reason is Reason.HOST_UNREACHABLE:
             return f"{name} was not stopped, because {hosts} is unreachable; that follows later"
+
+        cluster = self._slots.cluster(may_act=False)
         is_dependent = status.reason is Reason.REQUIREMENT
         entry = self._control_loop.requirements.describe(status.subject) if is_dependent else ""
-        text = f"{name}: {texts.explain(self._slots.cluster(may_act=False), outcome, entry)}"
-        subject = self._processes.find(status.subject)
-        text = with_details(text, texts.status_details(outcome, subject))
+        details = texts.status_details(outcome, self._processes.find(status.subject))
+        text = with_details(f"{name}: {texts.explain(cluster, outcome, entry)}", details)
+
         # A blocked slot needs no hint, because the program that blocks it is listed too.
-        has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
-        hint = texts.hint(self._slots.cluster(may_act=False), outcome, self._processes.info_at)
-        return f"{text}. Hint: {hint}" if has_hint else text
+        if is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE):
+            return f"{text}. Hint: {texts.hint(cluster, outcome, self._processes.info_at)}"
+        return text
 
     def _is_surplus_replica(self, wait: _Wait, outcome: SlotOutcome) -> bool:
         """Return whether a restart has stopped a copy on a host that the rule excludes."""
@@ -361,6 +402,7 @@ class WaitingRequests:
         if not _is_ending(outcome):
             by = texts.describe(slot.desired.start)
             return f"{slot.namespec} was not stopped, because a later command overrides this: {by}"
+
         cluster = self._slots.cluster(may_act=False)
         if link := texts.broken_link(cluster, (run.address for run in slot.live_runs)):
             return f"{slot.namespec} has not stopped, because {link}. Hint: repair that link"
@@ -389,6 +431,20 @@ def _is_left_out(request: Request, outcome: SlotOutcome) -> bool:
     if desired.is_surplus:
         return desired.scale.count == request.count  # otherwise a later command has lowered it
     return outcome.status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)
+
+
+def _missed_host(request: Request, outcome: SlotOutcome) -> str:
+    """Return the host that a request names, if a single-instance program runs elsewhere, or ''."""
+    slot = outcome.slot
+    host = request.address or (slot.desired.move.address if request.action == "keep" else "")
+    hosts = [run.address for run in slot.live_runs]
+    if not host or slot.replica or hosts in ([], [host]):
+        return ""
+
+    # A duplicate on another host is a problem for a move, but not for a start.
+    if request.action in _MOVES or host not in hosts:
+        return host
+    return ""
 
 
 def _runs_on(outcome: SlotOutcome, host: str) -> bool:
@@ -426,35 +482,59 @@ def _is_ending(outcome: SlotOutcome) -> bool:
 
 def _is_as_requested(wait: _Wait, outcome: SlotOutcome) -> bool:
     """Return whether a program's state counts as success for a start, restart, move or drain."""
-    action = wait.request.action
-    slot = outcome.slot
-    status = outcome.status
     if _is_not_restarted(wait, outcome):
         return False
-    match status.state:
+
+    action = wait.request.action
+    slot = outcome.slot
+    run = slot.run
+    match outcome.status.state:
         case State.READY:
-            # A pending rolling restart hides the drain as the cause of a program's status.
-            is_left = action == "drain" and _runs_on(outcome, wait.request.names[0])
-            is_concerned = is_left or _is_caused_by(wait, outcome)
-            return status.reason in (Reason.NONE, Reason.COMPLETED) or not is_concerned
+            return _is_ready_as_requested(wait, outcome)
+
         case State.OUTDATED:
-            return action not in _REPLACEMENTS and slot.run is not None and slot.is_ready(slot.run)
+            # A start is satisfied by a run that another command is about to replace.
+            return action not in _REPLACEMENTS and run is not None and slot.is_ready(run)
+
         case State.STARTING:
+            # It has settled in this state, so it is an init job that was started by name.
             return True
+
         case State.ABSENT:
-            was_stopped = slot.run is not None and slot.run.stop_requested is not None
-            return not wait.request.address and not (action in _RESTARTS and was_stopped)
+            # Its host is missing. That is a failure only if the request has named the host, or has
+            # stopped the program.
+            was_stopped = action in _RESTARTS and run is not None and run.stop_requested is not None
+            return not wait.request.address and not was_stopped
+
         case State.DISABLED:
-            return not slot.rule.required or action not in (
-                "start_application",
-                "restart_sequence",
-                *_RESTARTS,
-            )
-        case State.STOPPED if status.reason is Reason.NOT_REQUESTED:
-            return slot.run is not None and slot.run.has_started
+            return not (slot.rule.required and action in _NEED_REQUIRED_PROGRAMS)
+
         case State.STOPPED | State.STOPPED_BY_OPERATOR:
-            # A restart leaves stopped replicas alone, and renews their stops one timestamp later.
-            is_earlier = status.cause.timestamp <= wait.timestamp + 1
-            was_stopped = is_earlier and status.cause.kind is not CauseKind.CLUSTER_END
-            return action in _RESTARTS and bool(slot.replica) and was_stopped
+            return _is_stopped_as_requested(wait, outcome)
+
+    # A program that was already down does not fail a rolling restart.
     return action == "rolling_restart" and not _is_caused_by(wait, outcome)
+
+
+def _is_ready_as_requested(wait: _Wait, outcome: SlotOutcome) -> bool:
+    if outcome.status.reason in (Reason.NONE, Reason.COMPLETED):
+        return True
+
+    # Any other reason says why it could not be replaced, which concerns only the request that
+    # wanted that. A pending rolling restart hides the drain as the cause of a program's status.
+    is_on_drained_host = wait.request.action == "drain" and _runs_on(outcome, wait.request.names[0])
+    return not is_on_drained_host and not _is_caused_by(wait, outcome)
+
+
+def _is_stopped_as_requested(wait: _Wait, outcome: SlotOutcome) -> bool:
+    slot = outcome.slot
+    status = outcome.status
+
+    # An unmanaged program has started, and has already exited.
+    if status.state is State.STOPPED and status.reason is Reason.NOT_REQUESTED:
+        return slot.run is not None and slot.run.has_started
+
+    # A restart leaves stopped replicas alone, and renews their stops one timestamp later.
+    is_earlier = status.cause.timestamp <= wait.timestamp + 1
+    was_stopped = is_earlier and status.cause.kind is not CauseKind.CLUSTER_END
+    return wait.request.action in _RESTARTS and bool(slot.replica) and was_stopped

@@ -65,15 +65,18 @@ class Cleanup:
         cluster = table.get(ClusterRecord().key)
         assert isinstance(cluster, ClusterRecord), "a master writes it when it takes over"
         deleted_at = cluster.deleted_at
+
         present = set(self._processes.applications)
         # The rules expect an application that they name to return, so its stops must hold.
         awaited = set(self._processes.rules.applications) - present
+
         keys = (record.key for record in table if not _is_needed(record, present))
         for key in self._expired(keys, awaited, MISSING_S):
             record = table.get(key)
             if isinstance(record, DesiredState):
                 deleted_at = max(deleted_at, record.timestamp)
             table.write(Deletion(key))
+
         if deleted_at != cluster.deleted_at:
             table.write(replace(cluster, deleted_at=deleted_at))
 

@@ -71,7 +71,10 @@ class DesiredExchange:
                     self._desired.raise_timestamp(assignment.timestamp)
                 if not replica:
                     outdated.update(self._locate(name, _location(assignment)))
-        for member in sorted(outdated) if self._table.is_writable else ():
+        if not self._table.is_writable:
+            return
+
+        for member in sorted(outdated):
             if member.state is AddressState.RUNNING:
                 self._calls.send_desired_state(member, ())  # without records, it causes a fetch
 
@@ -84,18 +87,21 @@ class DesiredExchange:
         before = self._desired.locations.get(namespec)
         if location == before:
             return []
+
         self._desired.set_location(namespec, location)
         process = self._processes.find(namespec)
         if process is None or not self._directors.has_members:
             return []
+
         # Every member fetches when the version changes, so it must not change without need.
         hosts = {each.address for each in (before, location) if each is not None}
         members = (host for host in process.infos if not self._directors.includes(host.name))
         if any(hosts != {member.name} for member in members):
             self._desired.version += 1
-        ends = map(
-            self._addresses.get, hosts if len(hosts) > 1 and process.rule.has_failover else ()
-        )
+
+        if len(hosts) < 2 or not process.rule.has_failover:
+            return []
+        ends = map(self._addresses.get, hosts)
         return [host for host in ends if host and not self._directors.includes(host.name)]
 
     def handle_reports(self, changes: Iterable[tuple[str, str]]) -> None:
@@ -109,6 +115,7 @@ class DesiredExchange:
         for namespec, host in changes:
             if host == self._addresses.local.name:
                 self._desired.affected.add(namespec)
+
             report = self._reports.of_host(host).get(namespec)
             run = report.run if report is not None else None
             if run is None or run.origin is not Origin.MANUAL or not run.generation:
@@ -117,6 +124,7 @@ class DesiredExchange:
                 continue  # the stop of an unmanaged program leaves no record to override the start
             if not run.is_alive and self._processes.find(namespec) is None:
                 continue  # the report has outlived the program, whose records may have been deleted
+
             if self._directors.is_trusted(host) and is_plausible_timestamp(
                 run.generation, self._clock.wall_ns
             ):
@@ -150,16 +158,19 @@ class DesiredExchange:
             for before, after in news:
                 self._note(before, after)
         self._is_first_iteration = False
+
         master = self._leadership.master
         if self._table.is_writable:
             desired.copy_to_table()
         # Under a master, the table usually has a received record before the next tick.
         if is_tick or master is None or self._directors.is_member:
             desired.save()
+
         written = desired.take_written()
         for record in written:
             why = log_facts(max(record.causes))
             self._outbox.note("desired state changed", ("name", _display_name(record)), *why)
+
         if not self._directors.includes(self._addresses.local.name):
             return
         if written and self._directors.has_members:
@@ -180,6 +191,7 @@ class DesiredExchange:
                 code="command_overridden",
             )
             return
+
         if after.is_disabled != before.is_disabled:
             cause = max(after.enable, after.disable)
             state = "disabled" if after.is_disabled else "enabled"
@@ -187,6 +199,7 @@ class DesiredExchange:
             cause = max(after.start, after.stop)
             stopped = "stopped" if after.name else "drained"
             state = stopped if after.is_stopped else "auto"
+
         self._outbox.note(
             "desired state received",
             ("name", _display_name(after)),

@@ -18,7 +18,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.explain.texts import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
-from supvisors.core.protocol.records import Cause
+from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.requires import Requirements, entries_of
 from supvisors.core.rulebook import NO_RULES, RuleBook
@@ -91,6 +91,7 @@ class HostInstructions:
         self._leadership = coordinator.leadership
         self._calls = coordinator.calls
         self._desired = desired
+
         self._changed_processes = shared.processes.follow()
         #: The rules, whether a master was known, and whether this host was drained. If one of them
         #: changes, all is computed again.
@@ -100,12 +101,15 @@ class HostInstructions:
         self._local_programs: dict[str, tuple[ProgramKind, Timing]] = {}
         #: The `requires` of the local programs, on which their stop order depends.
         self._requirements = Requirements(shared.processes.program_rule, shared.processes.rule_of)
+
         self._instructions: dict[str, Instruction] = {}
         self._is_changed = False
         self._sent_timestamp = 0
+
         self._to_stop: dict[str, None] = {}
         self._stop_calls: set[str] = set()
         self._retries: deque[tuple[float, str]] = deque()
+
         self._permits_s: dict[str, int] = {}
 
     @property
@@ -122,6 +126,7 @@ class HostInstructions:
             return  # without the local programs, we would replace good instructions by worse ones
         for name in sorted(self._take_outdated()):
             self._update(name)
+
         timestamp = self._desired.timestamp
         if self._is_changed or timestamp != self._sent_timestamp:
             self._is_changed = False
@@ -141,6 +146,7 @@ class HostInstructions:
                 has_stored_rules=bool(self._rules.stored.timestamp),
             )
             self._outbox.emit(InstructPlugin(instructions))
+
         self._stop_runs()
 
     def _silent_ms(self) -> int:
@@ -163,6 +169,7 @@ class HostInstructions:
         for namespec in self._changed_processes.take():
             if self._local_section(namespec) != self._local_programs.get(namespec):
                 names.add(namespec)
+
         basis = self._processes.rules, self._leadership.master is not None, self._is_drained
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
             self._is_changed = True
@@ -170,9 +177,11 @@ class HostInstructions:
             self._requirements = Requirements(self._processes.program_rule, self._processes.rule_of)
             names.update(self._known)
             names.update(process.namespec for process in self._processes.known_to(self._local))
+
         local = [name for name in sorted(names) if ":" in name and self._local_section(name)]
         if sum(map(self._requirements.add_dependent, local)):
             names.update(self._local_programs)
+
         for group in [name for name in names if ":" not in name]:
             names.update(self._known.get(group, ()))
         return names
@@ -187,15 +196,18 @@ class HostInstructions:
         group, is_program, _ = name.partition(":")
         if group == AGENT_GROUP:  # without the agent, nothing could end a stop again
             return
+
         known = self._known.setdefault(group, set())
         if not is_program:
             self._set(f"{group}:*", self._of_application(group))
             return
+
         known.add(name)
         if (section := self._local_section(name)) is not None:
             self._local_programs[name] = section
         else:
             self._local_programs.pop(name, None)
+
         self._set(name, self._of_program(name))
         self._update_permit(name)
         if self._run_to_stop(name) is not None:
@@ -244,39 +256,52 @@ class HostInstructions:
             arguments=self._desired.arguments(namespec, self._local.name),
             is_managed=is_managed,
         )
+
+        # Only the operators' commands apply to a program that is unmanaged, or not on this host.
         if not is_managed or namespec not in self._local_programs:
             default = self._of_application(group) or Instruction("", is_managed=is_managed)
             return instruction if instruction != replace(default, namespec=namespec) else None
-        location = self._desired.locations.get(namespec)
-        if location is not None and rule.single and location.address != self._local.name:
+
+        instruction = self._with_location(instruction, rule, desired)
+        return self._with_rule(with_checks(instruction, rule), rule)
+
+    def _with_location(
+        self, instruction: Instruction, rule: ProcessRule, desired: DesiredState
+    ) -> Instruction:
+        """Add where a program is assigned, which decides what a local start does."""
+        location = self._desired.locations.get(instruction.namespec)
+        is_assigned_here = location is not None and location.address == self._local.name
+
+        if location is not None and rule.single and not is_assigned_here:
             instruction = replace(
                 instruction,
                 assigned_to=location.address,
                 is_stopped_elsewhere=location.stopped_at >= max(1, desired.start.timestamp),
             )
+
         if rule.has_failover:
+            group = instruction.namespec.partition(":")[0]
             distribution = self._processes.rules.application(group).distribution
             instruction = replace(
                 instruction,
                 has_replicas=not rule.single,
-                is_assigned_here=location is not None and location.address == self._local.name,
+                is_assigned_here=is_assigned_here,
                 shares_host=distribution is Distribution.SINGLE_INSTANCE,
             )
-        is_excluded = not rule.lists(self._local.name, self._labels)
+        return instruction
+
+    def _with_rule(self, instruction: Instruction, rule: ProcessRule) -> Instruction:
+        """Add how the plugin treats the exits and stops of a managed program of this host."""
+        namespec = instruction.namespec
         kind, timing = self._local_programs[namespec]
         is_one_shot = rule.is_one_shot(kind)
+        is_excluded = not rule.lists(self._local.name, self._labels)
         depth = self._requirements.depth(namespec)
-        strategy = rule.running_failure_strategy
-        ends_cluster = strategy in CLUSTER_STRATEGIES and self._is_selected(namespec, rule)
-        is_limited = rule.is_service and rule.restart_limit is not None
-        reports_crashes = (
-            (strategy in _APPLICATION_STRATEGIES or ends_cluster or is_limited)
-            and not rule.wait_exit
-            and self._leadership.master is not None
-        )
+
         return replace(
-            with_checks(instruction, rule),
-            reports_crashes=reports_crashes,
+            instruction,
+            reports_crashes=self._master_handles_crashes(namespec, rule),
+            defers_autorestart=self._master_handles_autorestart(namespec, rule),
             self_fence_s=rule.self_fence,
             is_excluded=is_excluded,
             # The master would not start it here again, and it may fit nowhere else.
@@ -288,12 +313,28 @@ class HostInstructions:
             is_scheduled=bool(rule.schedule),
             is_init_job=rule.wait_exit,
             stop_order=rule.stop_order(depth, kind, timing.priority, timing.stopwaitsecs),
-            application_order=self._requirements.stop_order(group),
-            defers_autorestart=bool(entries_of(namespec, rule))
-            and self._leadership.master is not None
-            and self._is_selected(namespec, rule)
-            and not self._is_drained,
+            application_order=self._requirements.stop_order(namespec.partition(":")[0]),
         )
+
+    def _master_handles_crashes(self, namespec: str, rule: ProcessRule) -> bool:
+        """Return whether a crash must reach the master, and not be hidden by `autorestart`."""
+        if rule.wait_exit or self._leadership.master is None:
+            return False
+
+        strategy = rule.running_failure_strategy
+        if strategy in _APPLICATION_STRATEGIES:
+            return True
+        if strategy in CLUSTER_STRATEGIES and self._is_selected(namespec, rule):
+            return True
+        return rule.is_service and rule.restart_limit is not None
+
+    def _master_handles_autorestart(self, namespec: str, rule: ProcessRule) -> bool:
+        """Return whether the master restarts a program, so that it can wait for its `requires`."""
+        if not entries_of(namespec, rule) or self._leadership.master is None:
+            return False
+
+        # The master would not start it here again.
+        return self._is_selected(namespec, rule) and not self._is_drained
 
     def _is_selected(self, namespec: str, rule: ProcessRule) -> bool:
         """Return whether a program's rule allows this host, which `#` or `@` must select.
@@ -315,28 +356,33 @@ class HostInstructions:
         instruction = self._instructions.get(namespec)
         if instruction is None or not instruction.stopped_at:
             return None
+
         report = self._reports.of_host(self._local.name).get(namespec)
         process = self._processes.find(namespec)
         run = report.run if report is not None else None
         if process is None or run is None or run.phase not in ACTIVE_PHASES:
             return None
+
         replica = "" if process.rule.single else self._local.name
         stop = max(self._desired.get(namespec).stop, self._desired.get(namespec, replica).stop)
         desired = self._desired.of_slot(namespec, replica)
         is_ignored = instruction.is_excluded and not self._directors.is_trusted(self._local.name)
         if is_ignored and run.origin is not Origin.MASTER:
             stop = desired.stop  # the master does not stop this copy with its application
+
         is_later = stop.timestamp > max(desired.start.timestamp, run.generation)
         return (run, stop) if is_later else None
 
     def _stop_runs(self) -> None:
         while self._retries and self._retries[0][0] <= self._clock.now:
             self._to_stop[self._retries.popleft()[1]] = None
+
         while self._to_stop and len(self._stop_calls) < STOP_CALLS_MAX:
             namespec, _ = self._to_stop.popitem()
             found = self._run_to_stop(namespec)
             if found is None or namespec in self._stop_calls:
                 continue
+
             run, stop = found
             self._stop_calls.add(namespec)
             self._calls.call(

@@ -113,11 +113,13 @@ class Orchestrator:
         self._leadership = coordinator.leadership
         self._is_member = coordinator.directors.is_member
         self.rules = rules
+
         self.desired = DesiredStates(shared, self._table, policy.extra_args)
         self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
         #: The applications that may have processes to which a count has yet to be applied.
         self._to_scale: set[str] = set()
         self._cleanup = Cleanup(shared, self._table, self.desired)
+
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
         self._permits = HostPermits(shared, coordinator, self._hosts)
         hosts = self._hosts.by_name
@@ -127,13 +129,16 @@ class Orchestrator:
         self._instructions = HostInstructions(
             shared, coordinator, self.desired, rules, self.slots.is_allowed
         )
+
         self.control_loop = ControlLoop(shared, self._table, self._hosts, self.slots)
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
         self._sender = CommandSender(shared, coordinator, self.desired)
         self._scheduler = Scheduler(shared, self._table, self.slots, self.control_loop)
+
         self.views = Views(
             shared, self.desired, self.slots, self.control_loop, self._scheduler.statuses
         )
+
         self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
         self.backups = Backups(
             shared,
@@ -154,6 +159,7 @@ class Orchestrator:
             rules=rules,
             execute=self._execute,
         )
+
         self._system_stop = SystemStop(shared, coordinator.calls, self._own_epoch)
         self.ending: ClusterStop | None = None
         self._epoch: Vote | None = None
@@ -227,6 +233,7 @@ class Orchestrator:
             name: {outcome.slot.key: None for outcome in self.control_loop.of_application(name)}
             for name in self.control_loop.applications
         }
+
         for record in extra:
             key = slot_key(record.name, record.address)
             if not record.name:
@@ -234,6 +241,7 @@ class Orchestrator:
                 hosts[record.address] = replace(hosts[record.address], drain=drain)
             elif record.address and self.slots.exists(key, extra):
                 keys.setdefault(application_of(record.name), {})[key] = None
+
         timestamp = max([self.desired.timestamp, *(record.timestamp for record in extra)])
         cluster = replace(self.slots.cluster(may_act=True), hosts=hosts, timestamp=timestamp)
         return cluster, [
@@ -245,8 +253,10 @@ class Orchestrator:
         self._reconcile()
         self._check_can_execute(request)
         self._check_rules_allow(request)
+
         if request.is_large:
             return self._store_document(request)
+
         records = []
         if request.action == "restart" or request.action == "shutdown":
             self.ending = ClusterStop(
@@ -281,6 +291,7 @@ class Orchestrator:
         """Write the rules or the backup that a request carries to the table."""
         if not self._table.is_writable:
             raise MasterNotReadyError
+
         if request.backup is not None:
             if not is_plausible_backup(request.backup, self._shared.clock.wall_ns):
                 text = "the backup is dated too far in the future. Hint: check the master's clock"
@@ -288,12 +299,14 @@ class Orchestrator:
             return self.backups.restore(
                 request.backup, is_hosts_only=request.argument == HOSTS_ONLY
             )
+
         rules = request.rules
         assert rules is not None, "a large request has rules or a backup"
         latest = self._table.get(rules.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
         if request.replaces not in (None, previous):
             raise MasterNotReadyError("the rules have just been changed by another command")
+
         # Only rules that an earlier master has stored have a timestamp already.
         timestamp = rules.timestamp or max(previous + 1, self.desired.new_timestamp())
         record = replace(rules, timestamp=timestamp)
@@ -304,14 +317,17 @@ class Orchestrator:
     def _check_can_execute(self, request: Request) -> None:
         if request.action in MASTERLESS:
             return
+
         state = self._coordinator.system_state.state
         if state in ENDING or self.ending is not None:
             text = "the cluster is shutting down or restarting and accepts no more commands"
             raise RequestRejectedError("SHUTDOWN_STATE", text)
         if self._coordinator.membership.is_nats_down:
             raise MasterNotReadyError("no NATS server responds")
+
         if request.action in _ORDERED_STOPS:
             return
+
         if self._table.problem:
             raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")
         if self._leadership.has_rival:
@@ -403,25 +419,37 @@ class Orchestrator:
     def _collect_changes(self) -> None:
         self._follow_rules()
         for address, namespec in self._shared.processes.take_listed():
-            self._cleanup.note_listed(namespec, address.name)
-            if not self._is_member:
-                self.slots.forget_candidates(namespec)
-                self._to_scale.add(application_of(namespec))
-                self.control_loop.mark(self.slots.key_at(namespec, address.name))
-                self.control_loop.update_load(address.name)
+            self._handle_listing_change(address, namespec)
+
         if self._table.has_changes:
             keys = self._table.take_changes()
             self._exchange.handle_table_changes(keys)
             for key in keys:
                 self._handle_table_change(key)
+
         if self._shared.reports.has_changes:
             changes = self._shared.reports.take_changes()
             self._exchange.handle_reports(changes)
-            for namespec, host in () if self._is_member else changes:
-                self.control_loop.mark(self.slots.key_at(namespec, host))
-        for record in self.desired.take_changes() if self.desired.has_changes else ():
             if not self._is_member:
-                self._handle_desired_change(record)
+                for namespec, host in changes:
+                    self.control_loop.mark(self.slots.key_at(namespec, host))
+
+        if self.desired.has_changes:
+            records = self.desired.take_changes()
+            if not self._is_member:
+                for record in records:
+                    self._handle_desired_change(record)
+
+    def _handle_listing_change(self, address: Address, namespec: str) -> None:
+        """Handle a program that a host has added to its process list, changed or removed."""
+        self._cleanup.note_listed(namespec, address.name)
+        if self._is_member:
+            return
+
+        self.slots.forget_candidates(namespec)
+        self._to_scale.add(application_of(namespec))
+        self.control_loop.mark(self.slots.key_at(namespec, address.name))
+        self.control_loop.update_load(address.name)
 
     def _handle_table_change(self, key: Key) -> None:
         kind, name, _ = key
@@ -465,14 +493,17 @@ class Orchestrator:
             changed |= self._hosts.in_transition
             if (master := self._leadership.master) is not None:  # see `Host.cut_from`
                 changed |= master.report.unreachable & self._coordinator.membership.usable
+
         has_removals = len(self._hosts.by_name) > len(addresses)
         if self._leadership.followed_vote != self._epoch or has_removals:
             self._epoch = self._leadership.followed_vote
             changed = addresses.all
+
         for name in self._hosts.forget_removed():
             self._permits.forget(name)
             self._coordinator.holders.release(name)
             self.control_loop.mark_host(name)
+
         examined = addresses.of(changed & addresses.all)
         for address in examined:
             labels = self._hosts.get(address.name).labels
@@ -481,9 +512,11 @@ class Orchestrator:
                     self.slots.forget_labels(address)
                 self.control_loop.mark_host(address.name)
             self._permits.handle_permit_request(address, self._permit_s_of(address))
+
         for namespec in self.slots.take_shifted():
             self.desired.affected.add(namespec)
             self.control_loop.mark_program(namespec)
+
         self._hosts.introduce_from_table(changed & self._coordinator.losses.unknown)
         if self._has_taken_over and self._table.is_writable:
             self._hosts.write_records(examined)
@@ -505,28 +538,46 @@ class Orchestrator:
         self._clean_up(is_tick=is_tick)
         if self._is_member:
             return None
+
+        # Bring the input of `reconcile()` up to date.
         if is_tick:
             self._send_later_rules()
         self._refresh_hosts(is_tick=is_tick)
-        self._permits.advance(is_tick=is_tick)
-        if self.slots.inherited_s != self._permits.inherited_s:
-            self.slots.inherited_s = self._permits.inherited_s
-            for address in self._shared.addresses.of(self._hosts.not_reporting):
-                self.control_loop.mark_host(address.name)  # the end of its permit has changed
+        self._advance_permits(is_tick=is_tick)
+
+        # Every director reconciles, so that it can explain the state. Only the master acts.
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         acts = leads and may_act and self._table.is_writable and self._take_over()
         self._reconcile_as(may_act=acts)
         if self.ending is not None and self.slots.ending is None:
             # A crash has just ended the cluster, which overrides the commands of the first call.
             self._reconcile_as(may_act=acts)
+
         if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
             self._scheduler.advance()
         self._sender.send()
+
+        self.views.advance(is_current=self._has_current_table(), is_tick=is_tick)
+        return self._next_state(state) if leads else None
+
+    def _advance_permits(self, *, is_tick: bool) -> None:
+        self._permits.advance(is_tick=is_tick)
+
+        # The master has learned when the permits of its predecessors end, which changes how long
+        # it waits for each silent host.
+        if self.slots.inherited_s != self._permits.inherited_s:
+            self.slots.inherited_s = self._permits.inherited_s
+            for address in self._shared.addresses.of(self._hosts.not_reporting):
+                self.control_loop.mark_host(address.name)
+
+    def _has_current_table(self) -> bool:
+        """Return whether the statuses that this agent derives are those of the master."""
+        if self._leadership.master is None:
+            return False
+
         # A follower often lacks the latest batch for a moment, which must not interrupt a start.
         is_lagging = self.views.is_current and self._led_epoch is None and not self._table.problem
-        is_current = self._leadership.master is not None and (self._table.is_current or is_lagging)
-        self.views.advance(is_current=is_current, is_tick=is_tick)
-        return self._next_state(state) if leads else None
+        return self._table.is_current or is_lagging
 
     def _clean_up(self, *, is_tick: bool) -> None:
         """Delete the records of removed programs, if it is certain that no host has them."""
@@ -551,18 +602,22 @@ class Orchestrator:
     def _reconcile(self, conciliation: ConciliationStrategy | None = None) -> None:
         self._collect_changes()
         self.control_loop.may_act &= self._table.is_writable
+
         if self.control_loop.may_act and not self.control_loop.is_up_to_date:
             self.desired.apply_pattern_stops(self.control_loop.queued)
-            for program, scale in list(self.desired.counts.items()) if self._to_scale else ():
-                if application_of(program) in self._to_scale:
-                    self.desired.merge(self.slots.scaled(scale))
+            if self._to_scale:
+                for program, scale in list(self.desired.counts.items()):
+                    if application_of(program) in self._to_scale:
+                        self.desired.merge(self.slots.scaled(scale))
             self._to_scale.clear()
             if self.desired.has_changes:
                 self._collect_changes()
+
         if changed := self.control_loop.advance(conciliation):
             self._sender.update(changed)
             self._scheduler.update(changed)
             self.views.update(changed)
+
         if self.control_loop.requirements.take_liveness_news():
             self.desired.version += 1  # members fetch the unmet entries with the desired state
         if (crashes := self.control_loop.take_endings()) and self.ending is None:

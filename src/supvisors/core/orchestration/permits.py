@@ -73,12 +73,14 @@ class HostPermits:
         self._coordinator = coordinator
         self._calls = coordinator.calls
         self._hosts = hosts
+
         self._epoch: Vote | None = None
         #: The shortest `self_fence` of each reporting host that needs a permit.
         self._requests_s: dict[Address, int] = {}
         self._has_new_request = False
         self._rounds: deque[_Round] = deque(maxlen=ROUNDS_MAX)
         self.inherited_s: float | None = None
+
         #: The master that this host last confirmed as a voter, and when.
         self._confirmed: tuple[Vote | None, float] = None, NEVER
         #: When it last confirmed another master, or a later time if that is not enough to know.
@@ -177,12 +179,15 @@ class HostPermits:
         }
         if not heartbeats:
             return
+
         round_ = _Round(now_s, heartbeats)
         self._rounds.append(round_)
+
         coordinator = self._coordinator
         if coordinator.lease is not None:
             coordinator.lease.renew_soon()
             return
+
         self._acknowledge(round_, self._local, self._confirm("", epoch))
         voters = (coordinator.quorum.voters & coordinator.membership.present) - self._local.as_set
         for voter in self._addresses.of(voters):

@@ -96,15 +96,18 @@ class Scheduler:
         run = slot.run
         if run is None or run.is_alive or was_rejected(self._slots.cluster(may_act=True), slot):
             return job
+
         # A lost host can return with the real result.
         ended = f"{run.address} {run.incarnation} {run.run_id} {run.is_presumed}"
         if ended == job.ended_run or not job.due_s:  # the first may date from another rule
             return replace(job, ended_run=ended)
+
         result = _RESULTS.get(run.phase, JobResult.INTERRUPTED)
         has_failed = result in (JobResult.FAILED, JobResult.INTERRUPTED)
         if has_failed:
             facts = ("process", job.namespec), ("address", run.address), ("result", result.value)
             self._outbox.note("a scheduled job has failed", *facts, level="warn", code="job_failed")
+
         return replace(
             job,
             ended_run=ended,
@@ -117,22 +120,29 @@ class Scheduler:
     def _with_due_times(self, job: JobRecord, slot: Slot) -> JobRecord:
         now_s = self._clock.wall_ns // NS_PER_S
         rule = slot.rule
+
+        # A new or changed schedule counts from now.
         if job.schedule != (schedule := f"{rule.schedule} {rule.timezone}"):
             return replace(job, schedule=schedule, due_s=now_s)
+
         if not 0 < next_due_s(rule.schedule, rule.timezone, job.due_s) <= now_s:
             return job
+
         times_s = due_times_s(rule.schedule, rule.timezone, job.due_s)
         passed_s = list(takewhile(lambda s: s <= now_s, islice(times_s, TIMES_PER_TICK_MAX)))
         *missed_s, latest_s = passed_s
+
         if self._is_suspended(slot):
             return replace(job, due_s=now_s)
         if len(passed_s) == TIMES_PER_TICK_MAX:
             return self._skip(replace(job, due_s=missed_s[-1]), missed_s, "a later one is due")
+
         job = replace(job, due_s=latest_s)
         if slot.live_runs:
             return self._skip(job, passed_s, "the previous run has not ended")
         if is_due(self._slots.cluster(may_act=True), slot, job.start):
             missed_s.insert(0, job.start.count)
+
         # A start counts only if its timestamp follows the end of the last run.
         ended_at = slot.assignment.timestamp if slot.assignment else 0
         timestamp = max(slot.desired.timestamp, ended_at) + 1

@@ -35,15 +35,18 @@ def ending_after(crashes: Sequence[Cause], shared: Shared, table: Table) -> Clus
         if cause.strategy == RunningFailureStrategy.SHUTDOWN:
             shared.outbox.note("shutting down the cluster", *log_facts(cause), level="warn")
             return ClusterStop("shutdown", cause)
+
     why = log_facts(crashes[0])
     stored = table.get(ClusterRecord().key)
     record = stored if isinstance(stored, ClusterRecord) else ClusterRecord()
     now_ns = shared.clock.wall_ns
+
     # The previous master's clock may have been ahead, which must not prevent restarts for long.
     if record.restarted_ns and abs(now_ns - record.restarted_ns) < RESTART_INTERVAL_S * NS_PER_S:
         text = f"not restarting the cluster again within {RESTART_INTERVAL_S // 60} minutes"
         shared.outbox.note(text, *why, level="warn")
         return None
+
     table.write(replace(record, restarted_ns=now_ns))
     shared.outbox.note("restarting the cluster", *why, level="warn")
     return ClusterStop("restart", crashes[0])

@@ -187,11 +187,15 @@ class Quorum:
         disks = self._disks
         if any(disks.get(host.name) == ANY_DISK for host in applicants):
             return self.with_disks(applicants)
+
         if (name := self._next_removal(applicants, present, away)) is not None:
             return VoterRecord.of({each: disk for each, disk in disks.items() if each != name})
+
+        # A director that has saved the table joins the voters.
         for host, disk in applicants.items():
             if host.name not in disks and host not in away:
                 return VoterRecord.of({**disks, host.name: disk})
+
         spare = (self.directors & away) - self._listed
         if (
             spare

@@ -115,19 +115,23 @@ class Replica:
         if self._writing is not None or (self.due_s is not None and self._clock.now < self.due_s):
             return
         self.due_s = None
+
         if saved.version == self.version and saved.promise == self.promise:
             return
+
         is_lost = saved.is_lost and self.version == NO_VERSION
         state = TableState(self.promise, self.version, saved.disk, is_lost)
         if not self._has_disk:
             self.saved = state
             return
+
         appended = self._appended
         batch = self.since(saved.version)
         is_long = appended is None or appended + len(batch.records) > len(self.records) + FILE_SLACK
         if is_long and batch.base is not None:
             batch = self.since(None)
         self._appended = 0 if batch.base is None else (appended or 0) + 1 + len(batch.records)
+
         self._writing = state
         self._outbox.emit(SaveTable(SavedTable(saved.disk, self.promise, batch, is_lost)))
 

@@ -74,9 +74,11 @@ class ReplicatedStore(Store):
             return (
                 None if is_single else VoterRecord.of({self._local.name: self._replica.saved.disk})
             )
+
         if isinstance(queued, DirectorRecord) and queued.directors:
             # A demoted host stops voting at once, so it must leave the voters in the same batch.
             return quorum.without_demoted(queued.names)
+
         self._applicants = {
             host: disk
             for host, disk in self._applicants.items()
@@ -128,31 +130,46 @@ class ReplicatedStore(Store):
         This waits until a quorum has accepted our epoch, so that no committed change is missed.
         """
         quorum = self._quorum
+
         # Unless quorums overlap, any reachable director may have the newest table.
-        needs_all = quorum.is_low or quorum.is_forced or quorum.record is None
-        needs_all = needs_all or self._is_from_nats
-        if needs_all and self._awaits_directors:
+        has_overlap = not (quorum.is_low or quorum.is_forced or quorum.record is None)
+        if (not has_overlap or self._is_from_nats) and self._awaits_directors:
             return
         if not quorum.may_elect(self._responded) and not self._is_overdue:
             return
-        keeps_own = quorum.is_low and self._is_incumbent
-        if not keeps_own and self._fetch_newest(epoch, quorum.voters):
+
+        # With a low quorum, both sides of a partition may have committed changes. The master that
+        # stays keeps its own table.
+        keeps_own_table = quorum.is_low and self._is_incumbent
+        if not keeps_own_table and self._fetch_newest(epoch, quorum.voters):
             return
-        disks = {host: state.disk for host, state in self._saved_states.items()}
-        records: tuple[TableRecord, ...]
-        if quorum.is_reached(self._promised()):
-            is_first = quorum.record is None and quorum.directors != self._local.as_set
-            records = (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
-        elif self._fetch_newest(epoch, quorum.directors):
+
+        # Without a quorum of voters that still have their table, any director's copy may be newer.
+        has_quorum = quorum.is_reached(self._promised())
+        if not has_quorum and self._fetch_newest(epoch, quorum.directors):
             return
-        elif disks and (quorum.is_forced or quorum.directors <= self._responded):
-            records = self._replace_voters(disks)
-        else:
+
+        records = self._first_records(has_quorum=has_quorum)
+        if records is None or self._skip_epochs(epoch):
             return
-        if self._skip_epochs(epoch):
-            return
+
         quorum.is_forced = False
         self._propose(epoch, records)
+
+    def _first_records(self, *, has_quorum: bool) -> tuple[TableRecord, ...] | None:
+        """Return the voters to store in a new master's first batch, or None if it must wait."""
+        quorum = self._quorum
+        disks = {host: state.disk for host, state in self._saved_states.items()}
+
+        # The voters are recorded only for a new cluster of several hosts, or after NATS mode.
+        if has_quorum:
+            is_first = quorum.record is None and quorum.directors != self._local.as_set
+            return (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
+
+        # The voters are replaced for `cluster recover`, or if no director can have a newer table.
+        if disks and (quorum.is_forced or quorum.directors <= self._responded):
+            return self._replace_voters(disks)
+        return None
 
     @property
     def _is_from_other_store(self) -> bool:
@@ -171,10 +188,12 @@ class ReplicatedStore(Store):
     def _replace_voters(self, disks: dict[Address, str]) -> tuple[TableRecord, ...]:
         if self._quorum.directors == self._local.as_set and self._quorum.record is None:
             return ()
+
         voters = VoterRecord.of({host.name: disk for host, disk in disks.items()})
         quorum = self._quorum
         if not quorum.is_forced and quorum.voters and self._promised() == quorum.voters:
             return (voters,)  # the other voters are no longer directors, as after a move to a star
+
         self._warn(
             "the voters had lost their quorum, and were replaced by the reachable directors",
             Notice(
@@ -191,12 +210,14 @@ class ReplicatedStore(Store):
         quorum = self._quorum
         done = self._acknowledged if self._has_batch else self._promised()
         missing = [host.name for host in self._addresses.of(quorum.voters - done)]
+
         cause = "the newest copy has not arrived from another host"
         if missing and not quorum.is_reached(done):
             cause = (
                 f"{quorum.size} of the voters must save it, and these have not: "
                 f"{', '.join(missing[:NAMES_MAX])}"
             )
+
         return Notice(
             "table_not_committed",
             "no new starts or stops are made, because the assignment table cannot be committed: "

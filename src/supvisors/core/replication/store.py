@@ -74,15 +74,18 @@ class Store(ABC):
         self._outbox = shared.outbox
         self._quorum = quorum
         self._election = election
+
         self._replica = Replica(shared)
         self.table = Table()
         self.is_departing = False
+
         self._present = self._local.as_set
         self._away = NO_ADDRESSES
         self._reported: TableState | None = None
         self._fetched_s = NEVER
         self._notice: Notice | None = None
         self._notice_s = NEVER
+
         self._led: Vote | None = None
         self._reset()
 
@@ -209,6 +212,7 @@ class Store(ABC):
                 if self._accept(peer, epoch):
                     self._reported = None
                     self._catch_up(epoch, version, None)
+
         self._save()
 
     # --- as a follower ---------------------------------------------------------------------
@@ -254,10 +258,12 @@ class Store(ABC):
         replica = self._replica
         now = self._clock.now
         table.problem = None
+
         if master is None or master.heartbeat is None or epoch is None:
             table.is_current = False
             self._waiting_s = now
             return
+
         self._quorum.is_forced = False
         is_accepted = replica.accept(epoch)
         committed = master.heartbeat.table_batch
@@ -266,6 +272,7 @@ class Store(ABC):
             self._waiting_s = now
         elif is_accepted:
             self._fetch(master.name, epoch)
+
         if now >= self._waiting_s + LAG_S:
             table.problem = Notice(
                 "table_not_received",
@@ -273,6 +280,7 @@ class Store(ABC):
                 f"{master.name}",
                 "check the network between the two hosts",
             )
+
         if not is_tick:
             return
         if not is_accepted and not self._is_director:

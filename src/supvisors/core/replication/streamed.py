@@ -80,12 +80,15 @@ class StreamStore(Store):
                 self._sequence = None
                 self._stored = NO_VERSION
             return
+
         if epoch is None or result.number != self._operation:
             return
+
         self._operation = None
         self._sequence = result.sequence
         self._error = result.error
         self._retry_s = self._clock.now + (RETRY_S if result.error else 0.0)
+
         if result.sequence is None:
             return
         self._length = result.length
@@ -121,6 +124,7 @@ class StreamStore(Store):
                     "check why the NATS servers lost their data",
                 ),
             )
+
         self._stored = batch.version
         self._replica.append(batch)
         self._commit()
@@ -132,6 +136,7 @@ class StreamStore(Store):
     def _lead(self, epoch: Vote) -> None:
         if self._batch is None and self.table.is_writable:
             return
+
         if self._is_overdue and self._sequence is not None and self._needs_more_directors:
             missing = self._addresses.of(self._missing_directors)
             self.table.problem = Notice(
@@ -149,6 +154,7 @@ class StreamStore(Store):
                 "affected",
                 "check the NATS servers, their disks and this host's permissions",
             )
+
         is_due = self._is_retry_due()
         if self._operation is not None:
             return

@@ -57,6 +57,7 @@ class AddressTable:
     def add(self, name: str) -> Address:
         """Add an address as UNKNOWN, at its former index if it had one, otherwise at the end."""
         assert name not in self._by_name, f"{name} is listed already"
+
         address = self._ever.get(name)
         if address is None:
             address = Address(name, len(self._by_index))
@@ -66,6 +67,7 @@ class AddressTable:
         else:
             address.forget()
             self._by_name = {a.name: a for a in self.of(self.all | address.as_set)}
+
         self.all |= address.as_set
         self.others |= address.as_set
         self.is_alone = False

@@ -119,6 +119,7 @@ def share_of(
     fails = not progress.is_spare and (
         has_failed_check or progress.lacks_replica or (not is_excused and is_missing(status, rule))
     )
+
     state = _COUNTED_AS[status.state]
     return _share(
         state,
@@ -211,6 +212,7 @@ class Tally:
             is_operational = self.formula.is_true
             major = can_fail and not is_operational and not any(self.ordered)
             minor = can_fail and is_operational and self.sequenced_failures > 0
+
         was = self.status
         if was is not None and (was.state, was.major_failure, was.minor_failure) == (
             state,

@@ -272,12 +272,15 @@ class Process:
             the change in the number of addresses where the process is present: 1, 0 or -1.
         """
         before = self.infos.pop(address, None)
+
+        # A report of the host replaces the state that was assumed after its loss.
         if address in self.forced:
             left = dict(self.forced)
             del left[address]
             self.forced = left
             losses = (each.at_ns for each in left.values() if each.is_declared)
             self.lost_ns = max(losses, default=NEVER_NS)
+
         was = _is_present(before)
         now = _is_present(info)
         if now != was:
@@ -286,6 +289,7 @@ class Process:
             self._names = self._names[:place] + (address.name,) * now + self._names[place + was :]
         if (before is not None and not was) != (info is not None and not now):
             self.absent = self.absent.with_member(address, info is not None and not now)
+
         if before is not None:
             self._counts -= _UNITS.get(before.state, 0)
         if info is not None:
@@ -293,6 +297,7 @@ class Process:
             self.infos[address] = info
         if (info is not None and info.again) != (address in self.returning):
             self.returning = self.returning ^ {address} or _NOWHERE
+
         if info is not None and self._is_newest(address, info):
             self.newest_ns = info.event_ns
             self.newest = address
@@ -378,6 +383,7 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
     exit_facts = change.exit
     if exit_facts is None and before is not None:
         exit_facts = before.exit
+
     return ProcessInfo(
         change.group,
         change.name,

@@ -83,17 +83,20 @@ class ProcessTable:
         self._clock = clock or Clock()
         self._addresses = addresses
         self._rules = rules
+
         self._groups: dict[str, dict[str, Process]] = {}
         self._by_namespec: dict[str, Process] = {}
         self._loadings: defaultdict[Address, int] = defaultdict(int)
         self._managed_runs: defaultdict[Address, int] = defaultdict(int)
         #: The inner dicts are used as sets, because a set would take three times the memory.
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
+
         self._feeds: list[ChangeFeed] = []
         self._listed: dict[tuple[Address, str], None] = {}
         self._health_changes: dict[Process, dict[Address, None]] = {}
         self.reports = Reports()
         self.conflicts: set[Process] = set()
+
         #: Only processes that have crashed recently have an entry.
         self.crashes: dict[tuple[Process, Address], Crashes] = {}
         #: When the state was received, in monotonic time, if a warning can depend on its age.
@@ -225,6 +228,7 @@ class ProcessTable:
                 listed = record.processes
             case ReportsChanged() | GroupRemoved():
                 reports = record.reports
+
         known = self._known[address]
         reported = self.reports.of_host(address.name)
         added = sum(self._groups.get(each.group, {}).get(each.name) not in known for each in listed)
@@ -270,11 +274,13 @@ class ProcessTable:
             elif self.check_health(address, process):
                 touched.append(process)
             kept.add(process)
+
         for process in in_order(self._known[address].keys() - kept):
             if group in (None, process.group):
                 self._put(address, process, None)
                 self.crashes.pop((process, address), None)
                 touched.append(process)
+
         self._listed.update({(address, process.namespec): None for process in touched})
         return touched
 
@@ -310,6 +316,7 @@ class ProcessTable:
         lost = f"host {name} stopped responding"
         why = f"the supervisord of {name} was shut down" if left else lost
         cause = CauseCode.SHUTDOWN if left else CauseCode.HOST_LOST
+
         for process in self.known_to(address):
             if not process.is_alive_at(address):
                 continue
@@ -392,14 +399,17 @@ class ProcessTable:
         change = process.put(address, info)
         self._loadings[address] += change * process.rule.expected_loading
         self._managed_runs[address] += change * process.managed
+
         if info is None:
             self._known[address].pop(process, None)
         else:
             self._known[address][process] = None
+
         self.received_s.pop((process, address), None)
         is_timed = process.rule.readiness or (process, address) in self.crashes
         if info and info.state is ProcessState.RUNNING and (info.exit or is_timed):
             self.received_s[process, address] = self._clock.now
+
         self.check_health(address, process)
         if process.managed:
             self._update_conflict(process)

@@ -78,6 +78,7 @@ class Reports:
         if record.seq <= stream.reports_seq:
             return
         stream.reports_seq = record.seq
+
         match record:
             case ProcessChanged(report=report) if report is not None:
                 self._update(host.name, report)
