@@ -100,7 +100,6 @@ class Hosts:
             is_shutting_down=is_present and address.stream.leaving == "shutdown",
             contact_s=received_s if state is HostState.LOST and received_s != NEVER else None,
             cut_from=self._cut_from(address),
-            has_guard=is_reporting and self._has_guard(address),
         )
 
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
@@ -170,9 +169,6 @@ class Hosts:
         if epoch is None or address is self._addresses.local or address.is_orphaned:
             return True
         return address.heartbeat is not None and address.heartbeat.vote == epoch
-
-    def _has_guard(self, address: Address) -> bool:
-        return address is self._addresses.local or address.heartbeat is not None
 
     def _cut_from(self, address: Address) -> str:
         """Return the master's name if only its link to a running host is broken, otherwise ''."""

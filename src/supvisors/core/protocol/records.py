@@ -278,7 +278,8 @@ class RunRecord:
             *final* until a later start.
         is_presumed: its host was lost, and has not confirmed the end.
         stop_requested: why the master stops it, or None.
-        stop_wait_s: the `stopwaitsecs` of a self-fenced run that has no fence guard, otherwise 0.
+        stop_wait_s: the `stopwaitsecs` of a self-fenced run that was recorded only after a new
+            supervisord had adopted it, otherwise 0.
         was_late: it has missed the deadline of its readiness check, so its start has failed. It
             may have become ready since.
         skipped_for: the program whose failed start ended a rolling restart before this run's turn.

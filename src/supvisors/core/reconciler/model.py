@@ -77,7 +77,6 @@ class Host:
         contact_s: if it is lost, when its last heartbeat arrived. Otherwise, or if none did, None.
         cut_from: the master, if the host is alive but its link to the master is broken. It only
             explains why a command fails.
-        has_guard: it reports, and starts its self-fenced runs under a fence guard.
     """
 
     state: HostState = HostState.LOST
@@ -95,7 +94,6 @@ class Host:
     is_shutting_down: bool = False
     contact_s: float | None = None
     cut_from: str = ""
-    has_guard: bool = False
 
     @property
     def is_gone(self) -> bool:

@@ -366,11 +366,10 @@ def with_self_fence(cluster: Cluster, slot: Slot, run: RunRecord, self_fence_s: 
     if not self_fence_s:
         return run
 
-    # The fence guard of the run's supervisord kills it on time. If that supervisord is gone or
-    # silent, the master does not rely on its guard, and also waits for an ordinary stop.
-    host = cluster.host(run.address)
-    is_guarded = host.has_guard and host.incarnation == run.incarnation
-    stop_wait_s = 0 if is_guarded else slot.stop_wait_s
+    # A fence guard kills the run on time. The master does not rely on that for a run that a new
+    # supervisord has adopted, and also waits for an ordinary stop.
+    is_adopted = cluster.host(run.address).incarnation != run.incarnation
+    stop_wait_s = slot.stop_wait_s if is_adopted else 0
     return replace(run, self_fence_s=self_fence_s, stop_wait_s=stop_wait_s)
 
 

@@ -107,7 +107,7 @@ def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failove
     assert assignment.run.stop_wait_s == 0
     (application,) = cluster.nodes["alpha"].core.snapshot(None)[1]
     (slot,) = (each for each in application.slots if each.namespec == DB)
-    assert slot.stop_wait_s == 10, "this would apply on a host without a guard"
+    assert slot.stop_wait_s == 10, "the limit for a run that a new supervisord has adopted"
 
 
 @pytest.mark.parametrize("strategy", [each for each in ConciliationStrategy if each.name != "USER"])
