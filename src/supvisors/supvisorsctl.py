@@ -120,7 +120,9 @@ class ClassicControllerPlugin(SupvisorsControllerPlugin):
             return
         rows = [["Application", "Process", "State", "Expected", "Supervisor"]]
         rpc = self.ctl.get_server_proxy("supvisors")
-        for name in line.split() if self.ctl.upcheck() else ():
+        if not self.ctl.upcheck():
+            return
+        for name in line.split():
             try:
                 found = rpc.get_all_process_info() if name == "all" else rpc.get_process_info(name)
                 rows += map(_classic_row, found)

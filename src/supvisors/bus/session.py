@@ -61,6 +61,7 @@ from supvisors.core.protocol.inputs import (
     GroupsReset,
     HistoryReceived,
     NameMessageReceived,
+    PeerSnapshot,
     ProcessChanged,
     ReportsChanged,
     StreamRecord,
@@ -432,11 +433,12 @@ class BusSession:
         records = source.after(request.boot, request.after)
         if records is None:
             return None
-        try:
-            for record in records if source is self._outbox else ():
-                check_record(record)
-        except InvalidValueError:  # the peer would request it for ever, so send a snapshot
-            return None
+        if source is self._outbox:
+            try:
+                for record in records:
+                    check_record(record)
+            except InvalidValueError:  # the peer would request it for ever, so send a snapshot
+                return None
         return RecordsReply(request.number, request.address, request.boot, request.after, records)
 
     def _snapshot_for(self, request: StreamRequest) -> SnapshotReply | None:
@@ -518,41 +520,55 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
     """
     match envelope:
         case HeartbeatEnvelope(heartbeat=heartbeat):
-            if heartbeat.ending is not None and not is_plausible_timestamp(
-                heartbeat.ending.cause.timestamp, wall_ns
-            ):
-                return False
-            if heartbeat.directors is not None and not is_plausible_timestamp(
-                heartbeat.directors.stamp, wall_ns
-            ):
-                return False
-            epoch = heartbeat.vote.epoch if heartbeat.vote is not None else 0
-            counts = is_plausible_counter(
-                max(epoch, heartbeat.followed_epoch), wall_ns
-            ) and is_plausible_wait(heartbeat.grace_s)
-            if not heartbeat.fences and not heartbeat.absences:  # as in nearly every heartbeat
-                return counts
-            return counts and are_plausible((*heartbeat.fences, *heartbeat.absences), wall_ns)
+            return _is_plausible_heartbeat(heartbeat, wall_ns)
         case CallEnvelope(call):
-            if call.run is not None and not is_plausible_run(call.run, wall_ns):
-                return False
-            return are_plausible(call.desired, wall_ns) and is_plausible_wait(call.timeout_s)
+            return _is_plausible_call(call, wall_ns)
         case SnapshotReply(peer_list=peer_list):
-            return (
-                are_plausible((*peer_list.desired, *peer_list.roster), wall_ns)
-                and are_plausible(peer_list.stops or (), wall_ns)
-                and is_plausible_timestamp(peer_list.timestamp, wall_ns)
-                and all(
-                    is_plausible_timestamp(each.stopped_at, wall_ns) for each in peer_list.locations
-                )
-                and are_plausible_reports(peer_list.reports, wall_ns)
-                and all(_is_plausible_record(record, wall_ns) for record in peer_list.recent)
-            )
+            return _is_plausible_snapshot(peer_list, wall_ns)
         case RecordEnvelope(record=record):
             return _is_plausible_record(record, wall_ns)
         case RecordsReply(records=records):
             return all(_is_plausible_record(record, wall_ns) for record in records)
     return True
+
+
+def _is_plausible_heartbeat(heartbeat: Heartbeat, wall_ns: int) -> bool:
+    ending = heartbeat.ending
+    if ending is not None and not is_plausible_timestamp(ending.cause.timestamp, wall_ns):
+        return False
+
+    directors = heartbeat.directors
+    if directors is not None and not is_plausible_timestamp(directors.stamp, wall_ns):
+        return False
+
+    voted_epoch = heartbeat.vote.epoch if heartbeat.vote is not None else 0
+    if not is_plausible_counter(max(voted_epoch, heartbeat.followed_epoch), wall_ns):
+        return False
+
+    if not is_plausible_wait(heartbeat.grace_s):
+        return False
+
+    # Nearly every heartbeat has neither, so this saves time.
+    if not heartbeat.fences and not heartbeat.absences:
+        return True
+    return are_plausible((*heartbeat.fences, *heartbeat.absences), wall_ns)
+
+
+def _is_plausible_call(call: Call, wall_ns: int) -> bool:
+    if call.run is not None and not is_plausible_run(call.run, wall_ns):
+        return False
+    return are_plausible(call.desired, wall_ns) and is_plausible_wait(call.timeout_s)
+
+
+def _is_plausible_snapshot(snapshot: PeerSnapshot, wall_ns: int) -> bool:
+    return (
+        are_plausible((*snapshot.desired, *snapshot.roster), wall_ns)
+        and are_plausible(snapshot.stops or (), wall_ns)
+        and is_plausible_timestamp(snapshot.timestamp, wall_ns)
+        and all(is_plausible_timestamp(each.stopped_at, wall_ns) for each in snapshot.locations)
+        and are_plausible_reports(snapshot.reports, wall_ns)
+        and all(_is_plausible_record(record, wall_ns) for record in snapshot.recent)
+    )
 
 
 def _is_plausible_record(record: StreamRecord, wall_ns: int) -> bool:

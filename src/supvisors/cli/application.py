@@ -104,8 +104,9 @@ def _accept_url(command: Any) -> None:
         command.params.append(_url_option(is_hidden=True))
         if parameter.expose_value:
             parameter.callback = _conf_or_url
-    for subcommand in command.commands.values() if isinstance(command, TyperGroup) else ():
-        _accept_url(subcommand)
+    if isinstance(command, TyperGroup):
+        for subcommand in command.commands.values():
+            _accept_url(subcommand)
 
 
 def _conf_or_url(ctx: Any, _option: Any, conf: str | None) -> str | None:

@@ -148,10 +148,11 @@ class Availability:
         }
 
     def _count(self, now_ms: int) -> None:
-        for start_ms, length_ms in self._uncounted(now_ms).items() if self._fields else ():
-            self._unsaved.add(start_ms)
-            for name, field in self._fields.items():
-                self._add(start_ms, name, _only(field, length_ms))
+        if self._fields:
+            for start_ms, length_ms in self._uncounted(now_ms).items():
+                self._unsaved.add(start_ms)
+                for name, field in self._fields.items():
+                    self._add(start_ms, name, _only(field, length_ms))
         self._counted_ms = now_ms
 
     def _add(self, start_ms: int, name: str, more: Durations) -> None:

@@ -160,41 +160,71 @@ def rewrite_hosts(
     Returns:
         whether anything was replaced.
     """
-    host_aliases = dict(settings.host_aliases) if settings is not None else {}
-    is_complete = addresses is not None or (settings is not None and settings.lists_all_hosts)
-    if addresses is None:
-        addresses = [entry.name for entry in settings.addresses] if settings is not None else []
-    aliases = {node.get("name"): entries_of(node) for _, node in _find(roots, "alias")}
-    has_identifiers = any(_find(roots, "identifiers"))
-    written = [entry for _, node in _find(roots, "addresses") for entry in entries_of(node)]
-    # The reader must reject an unknown name that `<addresses>` uses, even through an alias.
-    strict = set(expand(written, aliases))
+    names = _HostNames(roots, addresses, settings)
     has_changed = False
     for file, node in _find(roots, "alias", "addresses", "identifiers"):
         try:
             before = list(ADDRESS_LIST.kind.read(text_of(node)))
         except ValueError:
             continue  # the reader reports the list as it is written
+
         after: list[str] = []
         for entry in before:
-            may_be_label = node.tag == "identifiers" or (has_identifiers and entry not in strict)
-            if not is_name(entry) or entry in addresses or entry in aliases:
-                after.append(entry)
-            elif entry.lower() in host_aliases:
-                after += host_aliases[entry.lower()]
-            elif may_be_label and (is_complete or settings is not None):
-                after.append(f"@{entry}" if is_complete else entry)
-                known = (*addresses, *filter(None, aliases))
-                problem, hint = _unknown_name_warning(entry, known, is_label=is_complete)
-                diagnostics.add_warning(
-                    line_of(node, file), path_of(node), problem, hint, text_of(node)
-                )
-            else:
-                after.append(entry)
+            after += names.translate(entry, file, node, diagnostics)
+
         if after != before:
             set_text(node, ", ".join(after))
             has_changed = True
     return has_changed
+
+
+class _HostNames:
+    """Decides what each entry in the host lists of a rule set refers to. See `rewrite_hosts`."""
+
+    def __init__(
+        self, roots: Mapping[str, Node], addresses: Sequence[str] | None, settings: Settings | None
+    ) -> None:
+        self._host_aliases = dict(settings.host_aliases) if settings is not None else {}
+
+        #: None if nothing is known about the cluster's hosts.
+        self._hosts = addresses
+        self._knows_all_hosts = addresses is not None
+        if addresses is None and settings is not None:
+            self._hosts = [entry.name for entry in settings.addresses]
+            self._knows_all_hosts = settings.lists_all_hosts
+
+        self._aliases = {node.get("name"): entries_of(node) for _, node in _find(roots, "alias")}
+        self._has_identifiers = any(_find(roots, "identifiers"))
+        written = [entry for _, node in _find(roots, "addresses") for entry in entries_of(node)]
+        self._used_in_addresses = set(expand(written, self._aliases))
+
+    def translate(
+        self, entry: str, file: str, node: Node, diagnostics: Diagnostics
+    ) -> Sequence[str]:
+        """Return the entries that replace one entry of the list `node`."""
+        # Without a configuration, any name can be a host's.
+        if self._hosts is None:
+            return [entry]
+
+        if not is_name(entry) or entry in self._hosts or entry in self._aliases:
+            return [entry]
+
+        # Classic rules can name an entry of `supvisors_list` by its `host` or `host:port`.
+        if entry.lower() in self._host_aliases:
+            return self._host_aliases[entry.lower()]
+
+        # The reader must reject an unknown name that `<addresses>` uses, even through an alias.
+        is_only_for_identifiers = self._has_identifiers and entry not in self._used_in_addresses
+        if node.tag != "identifiers" and not is_only_for_identifiers:
+            return [entry]
+
+        # In `<identifiers>`, an unknown name is a label, unless it may be a host that is not
+        # listed in this host's configuration.
+        is_label = self._knows_all_hosts
+        known = (*self._hosts, *filter(None, self._aliases))
+        problem, hint = _unknown_name_warning(entry, known, is_label=is_label)
+        diagnostics.add_warning(line_of(node, file), path_of(node), problem, hint, text_of(node))
+        return [f"@{entry}" if is_label else entry]
 
 
 def _unknown_name_warning(entry: str, known: Sequence[str], *, is_label: bool) -> tuple[str, str]:

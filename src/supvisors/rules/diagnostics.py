@@ -73,9 +73,10 @@ class Diagnostics:
     ) -> ConfigProblem:
         """Return a message in the syntax of the file that has the line, without recording it."""
         value = hide_url_secrets(value)
-        for xml, option in _AS_OPTIONS if isinstance(line, OptionLine) else ():
-            problem = re.sub(xml, option, problem)
-            hint = re.sub(xml, option, hint)
+        if isinstance(line, OptionLine):
+            for xml, option in _AS_OPTIONS:
+                problem = re.sub(xml, option, problem)
+                hint = re.sub(xml, option, hint)
         return ConfigProblem(file_of(line, self._file), int(line), path, value, problem, hint, "")
 
 

@@ -90,7 +90,9 @@ def _check_formula(
 ) -> None:
     """Warn about the operands of `operational_status` that match no process."""
     formula = managed.rule.operational_status
-    for operand in parse_formula(formula).operands if formula else ():
+    if not formula:
+        return
+    for operand in parse_formula(formula).operands:
         if operand not in names and not any(map(compile_pattern(operand).matches_whole, names)):
             diagnostics.add_warning(
                 managed.lines["operational_status"],

@@ -131,7 +131,9 @@ class _Reader:
             self.diagnostics.add_error(element.line, path, problem, hint, element.text)
 
     def _check_addresses(self, element: Element, path: str, words: Sequence[str]) -> None:
-        for word in filter(is_name, words) if self.knows_addresses else ():
+        if not self.knows_addresses:
+            return
+        for word in filter(is_name, words):
             if word not in self.aliases and word not in self.addresses:
                 hint = name_hint(word, (*self.addresses, *self.aliases), "known names")
                 problem = f"{word} is not a host of this cluster"

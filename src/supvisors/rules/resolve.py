@@ -202,14 +202,15 @@ def _process_rule(
         _check_job(program, inherited, values, diagnostics)
         fields.update(start_sequence=0, running_failure_strategy=RunningFailureStrategy.CONTINUE)
     fields["requires"] = tuple(dict.fromkeys((*fields["requires"], *inherited["requires"])))
-    for name in _CHECKS if fields.get("wait_exit") else ():
-        if fields.pop(name, None):
-            diagnostics.add_warning(
-                program.lines.get(name, program.line),
-                join(program.path, name),
-                "this check is ignored, because a program with wait_exit is meant to exit",
-                f"Remove <{name}> or <wait_exit>",
-            )
+    if fields.get("wait_exit"):
+        for name in _CHECKS:
+            if fields.pop(name, None):
+                diagnostics.add_warning(
+                    program.lines.get(name, program.line),
+                    join(program.path, name),
+                    "this check is ignored, because a program with wait_exit is meant to exit",
+                    f"Remove <{name}> or <wait_exit>",
+                )
     fields["memory_limit_bytes"] = fields.pop("memory_limit", 0)
     fields.pop("reference", None)
     if "instances" in fields:

@@ -61,36 +61,54 @@ def describe_moves(
 def _describe(
     name: str, rule: ApplicationRule, programs: Mapping[str, ProcessRule], one_shots: list[str]
 ) -> str:
-    restarted = {key: each for key, each in programs.items() if each.is_restarted}
-    checked = {key for key, each in programs.items() if each.readiness or each.liveness}
-    required = [key for key, each in restarted.items() if each.required]
+    """Return the sentences that say when one application moves."""
+    restarted = [program for program in programs.values() if program.is_restarted]
     if not restarted:
-        return (
-            f"{name} has only scheduled jobs. Each run starts on a host that is available then."
-            if all(each.schedule for each in programs.values())
-            else f"{name} does not move, because its failure strategy restarts no program."
-        )
+        if all(program.schedule for program in programs.values()):
+            return (
+                f"{name} has only scheduled jobs. Each run starts on a host that is available then."
+            )
+        return f"{name} does not move, because its failure strategy restarts no program."
+
     if rule.is_colocated:
-        faults = ["if its host fails"]
-        if names := [key for key in required if key in checked]:
-            faults.append(f"if {_listed(names, 'or')} fails its check")
-        if names := [key for key in required if key not in checked]:
-            faults.append(f"if {_listed(names, 'or')} keeps failing")
-        if not required:
-            faults.append("if none of its programs works")
-        text = f"{name} moves {_listed(faults, 'or')}."
-        others = [key for key in restarted if key not in required]
-        if others and len(programs) > 1:
-            is_or_are = "is" if len(others) == 1 else "are"
-            text += f" {_listed(others, 'and')} {is_or_are} restarted in place."
-    elif not any(each.single for each in restarted.values()):
-        return f"{name} has a copy on each allowed host, which is restarted in place."
-    else:
+        text = _describe_colocated(name, programs)
+    elif any(program.single for program in restarted):
         text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
-    if one_shots:  # a server with `autorestart = false` is one too, which may be a surprise
+    else:
+        return f"{name} has a copy on each allowed host, which is restarted in place."
+
+    # A server with `autorestart = false` is a one-shot program too, which may be a surprise.
+    if one_shots:
         text += f" An expected exit of {_listed(one_shots, 'or')} counts as a completion."
-    if not checked:
+
+    if not any(map(_has_check, programs.values())):
         text += " Hint: give its main program a liveness check, so that a hang moves it too."
+    return text
+
+
+def _has_check(program: ProcessRule) -> bool:
+    return bool(program.readiness or program.liveness)
+
+
+def _describe_colocated(name: str, programs: Mapping[str, ProcessRule]) -> str:
+    """Return the faults that move a whole application, and the programs that do not move it."""
+    restarted = [key for key, program in programs.items() if program.is_restarted]
+    required = [key for key in restarted if programs[key].required]
+    optional = [key for key in restarted if not programs[key].required]
+
+    faults = ["if its host fails"]
+    if checked := [key for key in required if _has_check(programs[key])]:
+        faults.append(f"if {_listed(checked, 'or')} fails its check")
+    if unchecked := [key for key in required if not _has_check(programs[key])]:
+        faults.append(f"if {_listed(unchecked, 'or')} keeps failing")
+    if not required:
+        faults.append("if none of its programs works")
+    text = f"{name} moves {_listed(faults, 'or')}."
+
+    # If an application's only program fails, none of its programs works, so it does move.
+    if optional and len(programs) > 1:
+        is_or_are = "is" if len(optional) == 1 else "are"
+        text += f" {_listed(optional, 'and')} {is_or_are} restarted in place."
     return text
 
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping
 from supvisors.config import Settings
 from supvisors.config.settings import default_quorum
 from supvisors.domain.model import Topology
-from supvisors.rules.cluster_rules import ClusterRules
+from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.self_fence import AUTO, shortest_s
@@ -83,24 +83,56 @@ def _check_requires(
 ) -> None:
     """Reject a process that is written as an application, and warn about other unknown entries."""
     for managed in rules.declared:
-        entries = {
-            (*locate_entry(managed, program, entry), entry): None
-            for program in (None, *managed.programs)
-            for entry in (program or managed).rule.requires
-        }
-        groups = [each for each in processes if entries and rules.application_of(each) is managed]
-        names = list(dict.fromkeys(name for group in groups for name in processes[group]))
-        siblings = {*names, *(each.text for each in managed.programs if not each.is_pattern)}
+        entries = _requires_entries(managed)
+        if not entries:
+            continue
+
+        local_groups = [group for group in processes if rules.application_of(group) is managed]
+        own_names = list(dict.fromkeys(name for group in local_groups for name in processes[group]))
+        siblings = {*own_names, *(each.text for each in managed.programs if not each.is_pattern)}
+
         for line, path, entry in entries:
-            group, _, name = entry.partition(":")
-            known = processes.get(group) if group else names
-            if known is None and entry in siblings and entry not in rules.applications:
+            group = entry.partition(":")[0]
+            known_group = processes.get(group) if group else own_names
+
+            # For example, `db` was written instead of `:db`.
+            if known_group is None and entry in siblings and entry not in rules.applications:
                 problem = f"{entry} is a process, but an entry without a colon names an application"
                 found.add_error(line, path, problem, f"Write :{entry} instead", entry)
-            elif groups and (known is None or (name and name not in known)):
+                continue
+
+            # A host that does not have the application need not have its dependencies either.
+            if not local_groups:
+                continue
+
+            if hint := _hint_for_unknown_entry(entry, known_group, processes):
                 problem = f"{entry} is unknown, so starts and failovers wait until a host runs it"
-                hint = name_hint(group, processes, "groups")
-                if known is not None:
-                    hint = name_hint(entry, (f"{group}:{each}" for each in known), "processes")
-                hint += ". Ignore this if it exists on another host"
                 found.add_warning(line, path, problem, hint, entry)
+
+
+def _requires_entries(managed: ManagedApplication) -> list[tuple[int, str, str]]:
+    """Return the line, the path and the text of each `requires` entry of an application, once."""
+    entries = [(*locate_entry(managed, None, entry), entry) for entry in managed.rule.requires]
+    for program in managed.programs:
+        entries += [
+            (*locate_entry(managed, program, entry), entry) for entry in program.rule.requires
+        ]
+    return list(dict.fromkeys(entries))
+
+
+def _hint_for_unknown_entry(
+    entry: str, known_group: Collection[str] | None, groups: Collection[str]
+) -> str:
+    """Return a hint if this host lacks the group or process that an entry names, otherwise ''.
+
+    Args:
+        known_group: the process names of the entry's group, or None if this host lacks that group.
+    """
+    group, _, name = entry.partition(":")
+    if known_group is None:
+        hint = name_hint(group, groups, "groups")
+    elif name and name not in known_group:
+        hint = name_hint(entry, (f"{group}:{each}" for each in known_group), "processes")
+    else:
+        return ""
+    return f"{hint}. Ignore this if it exists on another host"

@@ -147,8 +147,9 @@ class ZmqEngine:
         for peer in list(self._pending.values()):
             self._link(peer)
         refused = self._security.refused if self._security is not None else 0
-        for name in self._security.pop_removal_reports() if self._security is not None else ():
-            self._loop.call_soon(self._handle, RemovalReported(name))
+        if self._security is not None:
+            for name in self._security.pop_removal_reports():
+                self._loop.call_soon(self._handle, RemovalReported(name))
         if self._peers:
             self._connection_guard.scan()
         cuts = {

@@ -103,15 +103,24 @@ def events(
     status 1.
     """
     chosen = _parse_headers(headers or [])
+
+    # `--host` is either the machine to connect to, or another name for the filter `--address`.
     host = EVENT_HOST
-    if hosts and (port or key or hosts[-1] in (EVENT_HOST, "localhost")):
-        host = hosts[-1]
-    elif hosts:
-        address = [*hosts, *(address or ())]
-    process = process and [as_namespec(name) for name in process]
-    if process and not port and host == EVENT_HOST:
-        with suppress(CommandError):  # the event port needs no configuration file
-            process = expand(connect(conf), process)
+    if hosts:
+        names_event_port = port or key or hosts[-1] in (EVENT_HOST, "localhost")
+        if names_event_port:
+            host = hosts[-1]
+        else:
+            address = [*hosts, *(address or ())]
+
+    # Only the configured event port is known to belong to the supervisord of the configuration.
+    is_configured_port = not port and host == EVENT_HOST
+    if process:
+        process = [as_namespec(name) for name in process]
+        if is_configured_port:
+            with suppress(CommandError):  # the event port needs no configuration file
+                process = expand(connect(conf), process)
+
     query = EventQuery(
         host=host,
         port=port or configured_event_port(conf),
@@ -125,11 +134,15 @@ def events(
         count=count,
         seconds=seconds,
     )
+
     if as_json:
         return show_events(query, _print_json)
     if query.since is None:
         return show_events(query, _line_printer())
-    if follow or count or headers or port or host != EVENT_HOST:
+
+    # A plain `--since` also shows the cluster's history, which comes from supervisord.
+    wants_only_events = follow or count or headers
+    if wants_only_events or not is_configured_port:
         return show_events(query, _past_line_printer())
     about = [*(application or ()), *(process or ()), *(address or ())]
     return _show_past_with_history(query, conf, about)

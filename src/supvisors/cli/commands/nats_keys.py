@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -117,6 +117,7 @@ def nats(
     """
     if init and file is not None:
         raise typer.BadParameter("--init cannot be combined with FILE")
+
     options = {Role.OPERATOR: operator, Role.READER: reader, Role.SYSTEM: system}
     if seed_files := {role: path for role, path in options.items() if path is not None}:
         if init or file is not None:
@@ -125,19 +126,28 @@ def nats(
             )
         print("\n".join(_role_line(role, path) for role, path in seed_files.items()))
         return
+
     path, settings = load_settings(conf)
     if not settings.servers:
         hint = "set the cluster option, for example: cluster = nats://n1,nats://n2,nats://n3"
         raise CommandError(f"{path}: [supvisors] cluster lists no NATS servers", hint)
+
     if init:
         print(settings.local.name, _own_key(path, settings))
-        return
+    else:
+        _print_account(settings, file or "-", future_directors=director or ())
+
+
+def _print_account(settings: Settings, file: str, future_directors: Sequence[str]) -> None:
+    """Print the NATS account for the keys in a file, and warn about doubtful or missing keys."""
     _warn_if_directors_unreadable(settings)
-    directors = list(dict.fromkeys([*settings.directors, *(director or ())]))
+    directors = list(dict.fromkeys([*settings.directors, *future_directors]))
     known_names = [*directors, *(entry.name for entry in settings.addresses)]
-    collected = read_key_file(file or "-", known_names, _COLLECT_HINT, allows_roles=True)
+    collected = read_key_file(file, known_names, _COLLECT_HINT, allows_roles=True)
     users = _host_users(collected)
     role_users = _role_users(collected, users)
+
+    # Without the prefix from=HOST, any host could have written any of the lines.
     if len(users) > 1 and not collected.is_bound:
         print_notice(f"warning: {UNBOUND_WARNING}. Hint: {_COLLECT_HINT}")
     if role_users and not collected.is_bound:
@@ -146,7 +156,9 @@ def nats(
             f"warning: a host may have added one of these users to its output: {names}. Hint: "
             "check that you created each of them"
         )
+
     print(account(settings.cluster_name, users, directors, role_users), end="")
+
     if missing := sorted({Role.OPERATOR, Role.SYSTEM} - {user.role for user in role_users}):
         print_notice(
             f"there is no {' or '.join(missing)} user, which you need to maintain the NATS "

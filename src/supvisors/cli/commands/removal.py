@@ -29,12 +29,9 @@ def remove_hosts(
     as_json: bool,
 ) -> None:
     """Remove the named hosts, or all dead hosts if none is named."""
-    silent_s = _seconds(older_than)
-    hosts = agent.preview_removal(names=",".join(names))
-    if not names:
-        hosts = [host for host in hosts if _is_selected(host, silent_s)]
-    if problem := next((host["problem"] for host in hosts if host["problem"]), ""):
-        raise CommandError(f"{problem}. No host was removed" if len(hosts) > 1 else problem)
+    hosts = _removable_hosts(agent, names, older_than)
+    chosen = [host["address_name"] for host in hosts]
+
     if not as_json and (dry_run or not names):
         _print_hosts(hosts)
     at_risk = [host for host in hosts if host["unconfirmed"]]
@@ -44,19 +41,43 @@ def remove_hosts(
             f"{host['address_name']}, which was lost, and the cluster cannot stop programs on a "
             "removed host. Hint: make sure that the host is switched off"
         )
-    chosen = [host["address_name"] for host in hosts]
-    if chosen and not dry_run:
-        # A script that names its hosts has already confirmed them.
-        if not yes and (not names or (at_risk and sys.stdin.isatty())):
+
+    removes = bool(chosen) and not dry_run
+    if removes:
+        if not yes and _needs_confirmation(are_named=bool(names), is_risky=bool(at_risk)):
             ask_user(f"{', '.join(chosen)} will be removed from the cluster.")
         with waiting_for(f"the removal of {', '.join(chosen)}"):
             agent.remove_addresses(",".join(chosen), only_dead=not names)
+
     with suppress_broken_pipe():
         if as_json:
-            is_done = bool(chosen) and not dry_run
-            print(json.dumps({"command": "remove_address", "result": is_done, "hosts": hosts}))
+            print(json.dumps({"command": "remove_address", "result": removes, "hosts": hosts}))
         else:
             print(_summary(chosen, dry_run=dry_run))
+
+
+def _removable_hosts(
+    agent: AgentClient, names: Sequence[str], older_than: str | None
+) -> list[RemovalBody]:
+    """Return the hosts to remove. Raise `CommandError` if one of them cannot be removed."""
+    silent_s = _seconds(older_than)
+    hosts = agent.preview_removal(names=",".join(names))
+    if not names:
+        hosts = [host for host in hosts if _is_selected(host, silent_s)]
+
+    for host in hosts:
+        if problem := host["problem"]:
+            raise CommandError(f"{problem}. No host was removed" if len(hosts) > 1 else problem)
+    return hosts
+
+
+def _needs_confirmation(*, are_named: bool, is_risky: bool) -> bool:
+    # The command has chosen the hosts, so the operator has not seen them yet.
+    if not are_named:
+        return True
+
+    # A script that names its hosts has already confirmed them.
+    return is_risky and sys.stdin.isatty()
 
 
 def _seconds(text: str | None) -> float:

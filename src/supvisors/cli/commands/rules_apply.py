@@ -114,8 +114,9 @@ def _read_valid(files: list[str], reading: ParsedConf | None) -> str:
     if found.rules is None:
         invalid = ConfigError(found.faults)
         raise CommandError(f"the rules were not changed, because they are invalid: {invalid}")
-    for warning in check_command_warnings(reading, found.rules) if reading else ():
-        print_notice(f"warning: {warning}")
+    if reading:
+        for warning in check_command_warnings(reading, found.rules):
+            print_notice(f"warning: {warning}")
     return in_xml(found.rules.text.decode())  # XML-RPC cannot carry all characters of a comment
 
 

@@ -94,7 +94,9 @@ class DemoTour:
         """Run each step once. With a single host, leave out the failover and the conflict."""
         pause_s, _ = await asyncio.gather(self._first_pause_s(), self._follow_database(WEB_SERVERS))
         steps = [self._failover, self._stop, self._conflict]
-        for step in steps if len(self._hosts) > 1 else [self._stop]:
+        if len(self._hosts) <= 1:
+            steps = [self._stop]
+        for step in steps:
             try:
                 await self.wait_until(_is_stable)
                 await asyncio.sleep(pause_s)

@@ -72,7 +72,10 @@ class FileChange:
         if self.before is not None and not os.stat(path).st_mode & _ANY_WRITE_BIT:
             fix = f"to allow the change, run 'chmod u+w {path}', then run this command again"
             raise CommandError(f"cannot write {self.file}, because it is read-only", fix)
-        for entry in (directory, path) if self.before is not None else (directory,):
+        entries = [directory]
+        if self.before is not None:
+            entries.append(path)
+        for entry in entries:
             if not os.access(entry, os.W_OK):
                 problem = f"cannot write {self.file}, because {entry} is not writable for this user"
                 raise CommandError(problem, _RUN_AS_OWNER_HINT)

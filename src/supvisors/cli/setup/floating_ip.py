@@ -18,7 +18,9 @@ from supvisors.storage.record_file import RULES, StateFile
 
 def stored_rules(state_dir: str | None, sections: GroupSections) -> ClusterRules | None:
     """Return this host's copy of the stored XML rules with `sections`, or None if that fails."""
-    for record in StateFile(state_dir, RULES).peek() if state_dir else ():
+    if not state_dir:
+        return None
+    for record in StateFile(state_dir, RULES).peek():
         with suppress(ConfigError, ValueError, zlib.error):
             text = zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
             return parse_files({record.file: text}, None, None, sections=sections)[0]

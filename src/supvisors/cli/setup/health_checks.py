@@ -85,16 +85,19 @@ def _command_problems(
     """Yield each problem of a command, and its hint, for a program's `ProcessConfig`."""
     inherited = config.options.environ_expansions.get("ENV_PATH", os.defpath)
     path = (config.environment or {}).get("PATH", inherited)
-    places = [""] if "/" in argv[0] else path.split(os.pathsep)
     start = reading.daemon.directory if reading.daemon else "."
     directory = os.path.join(start, config.directory or "")
-    if not any(shutil.which(os.path.join(directory, p, argv[0])) for p in places):
+
+    if not _is_executable(argv[0], directory, path):
         yield (
             "cannot run, because its command is missing or not executable",
             "Install it, or give its absolute path",
         )
+
     if {"&&", "||", "|", ">"}.intersection(argv):
         yield "runs without a shell, so its operators are plain arguments", "Use sh -c 'COMMAND'"
+
+    # An agent that is not root cannot change to the program's user.
     agent = reading.configs.get("supvisors:supvisors")
     agent_uid = agent.uid if agent is not None else None
     if agent_uid and config.uid not in (None, 0, agent_uid):
@@ -103,17 +106,29 @@ def _command_problems(
             "Run the agent as root, so that it can change to the program's user, or use another "
             "type of check",
         )
-    is_root = not config.uid and value_of(reading, "supervisord", "user") in ("", "root", "0")
-    if is_root and not agent_uid and os.geteuid() == 0 and not allows_root(reading.checks[name]):
+
+    # The remaining problems concern programs that supervisord starts as root.
+    if config.uid or value_of(reading, "supervisord", "user") not in ("", "root", "0"):
+        return
+
+    check_runs_as_root = not agent_uid and os.geteuid() == 0
+    if check_runs_as_root and not allows_root(reading.checks[name]):
         has_other_users = any(each.uid for each in reading.configs.values())
         if why := why_not_as_root(argv, directory, path, has_other_users=has_other_users):
             yield (
                 f"is skipped, and protects nothing: {why}",
                 f"To fix that, {ROOT_HINT.format(name)}",
             )
-    is_dropped = _CHANGES_USER.search(config.command) and not _CHANGES_USER.search(f"{argv[0]} ")
-    if is_root and is_dropped:
+
+    # For example, the program's command starts with `gosu`, and that of its check does not.
+    if _CHANGES_USER.search(config.command) and not _CHANGES_USER.search(f"{argv[0]} "):
         yield (
             "would run with more rights than the program, whose command changes its user",
             "Set the option user in the program's section instead",
         )
+
+
+def _is_executable(program: str, directory: str, path: str) -> bool:
+    """Return whether a process with this working directory and PATH could execute a program."""
+    places = [""] if "/" in program else path.split(os.pathsep)
+    return any(shutil.which(os.path.join(directory, place, program)) for place in places)

@@ -396,7 +396,9 @@ class HostSetup:
     def _check_agent_name(self) -> None:
         """Reject an unrelated program or group that would take the place of the agent."""
         is_agent = "supvisors.agent" in value_of(self.reading, PROGRAM_SECTION, "command")
-        for section in () if self.has_plugin or is_agent else (PROGRAM_SECTION, f"group:{SECTION}"):
+        if self.has_plugin or is_agent:
+            return
+        for section in (PROGRAM_SECTION, f"group:{SECTION}"):
             if self.reading.parser.has_section(section):
                 file, line = locate_in_files(*self.reading.files, section=section)("")
                 raise CommandError(
@@ -407,13 +409,14 @@ class HostSetup:
 
     def _validate(self, reading: ParsedConf, options: Mapping[str, str]) -> None:
         reading.client()  # the command needs it after the change
-        for server in () if self.reading.server_count else reading.servers:
-            if _is_listening(server["file"]):
-                raise CommandError(
-                    f"supervisord needs a socket, but another process uses {server['file']}, so no "
-                    "file was changed",
-                    f"add [unix_http_server] with another file to {self.file}",
-                )
+        if not self.reading.server_count:
+            for server in reading.servers:
+                if _is_listening(server["file"]):
+                    raise CommandError(
+                        f"supervisord needs a socket, but another process uses {server['file']}, "
+                        "so no file was changed",
+                        f"add [unix_http_server] with another file to {self.file}",
+                    )
         for option, value in options.items():
             if reading.collected.options.get(option) != value:
                 problem = f"Supervisor would misread {option} = {value}"

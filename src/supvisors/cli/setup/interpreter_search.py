@@ -129,7 +129,8 @@ def uses_file(pid: int, file: str) -> bool:
     Its pid file does not prove that it would, because a copy of a configuration names the same one.
     """
     given = _configuration_in(_supervisord_arguments(pid) or [])
-    for name in [given] if given else _default_files(pid):
+    candidates = [given] if given else _default_files(pid)
+    for name in candidates:
         try:
             return os.path.samefile(Path(f"/proc/{pid}/cwd", name), file)
         except PermissionError:

@@ -69,8 +69,9 @@ class KeyTarget:
         try:
             with self.open(create=True):
                 make_directory(directory)
-                for path in () if all(map(os.path.exists, files)) else files:
-                    write_file(path, files[path])
+                if not all(map(os.path.exists, files)):
+                    for path in files:
+                        write_file(path, files[path])
         except OSError as error:
             problem = f"cannot write to {directory} ({error.strerror})"
             raise CommandError(problem, "check its permissions and the free disk space") from error

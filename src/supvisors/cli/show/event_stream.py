@@ -80,7 +80,8 @@ async def _print_stream(
     notice = asyncio.get_running_loop().call_later(HINT_DELAY_S, print_notice, silence)
     shown = 0
     malformed = 0
-    async for notification in stream if query.follow else stream.history():
+    notifications = stream if query.follow else stream.history()
+    async for notification in notifications:
         notice.cancel()
         if stream.refused > malformed:
             malformed = stream.refused

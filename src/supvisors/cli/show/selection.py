@@ -6,9 +6,9 @@ whole cluster and passes every filter.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import compress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from supvisors.cli.remote.names import (
     as_namespec,
@@ -21,6 +21,8 @@ from supvisors.cli.show.health import FAILED_HEALTH_NAMES
 
 if TYPE_CHECKING:
     from supvisors.api.results import ClusterProblemBody, StatusBody
+
+T = TypeVar("T")
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
 _FAILED_LEVELS: Final = frozenset({"Degraded", "Down"})
@@ -42,33 +44,66 @@ def select(
     """
     check_names(status, either=names, hosts=addresses)
     part = status.copy()
+
     if names:
-        _filter(
-            part,
-            lambda name: name in names,
-            lambda name: f"{name}:*" in map(as_namespec, names),
-            lambda name, hosts: any(matches_name(each, name) or each in hosts for each in names),
-        )
-        part["plans"] = [p for p in part["plans"] if any(plan_involves(n, p) for n in names)]
+        _filter_by_names(part, names)
     if addresses:
-        on_hosts = {namespec_of(p) for p in part["processes"] if set(addresses) & {*p["addresses"]}}
-        groups = {name.partition(":")[0] for name in on_hosts}
-        _filter(part, addresses.__contains__, groups.__contains__, lambda name, _: name in on_hosts)
+        _filter_by_hosts(part, addresses)
     if names or addresses:
         selected = {*names, *addresses}
         part["problems"] = [each for each in status["problems"] if _concerns(each, selected)]
         _filter_warnings(part, selected)
     if failed:
         _filter_failed(part)
-    shown = {body["application_name"] for body in part["applications"]}
-    levels = status["application_health"].items()
-    part["application_health"] = {name: level for name, level in levels if name in shown}
-    counts = status["application_copies"].items()
-    part["application_copies"] = {name: each for name, each in counts if name in shown}
-    kept = set(map(namespec_of, part["processes"]))
-    part["copies"] = {name: each for name, each in status["copies"].items() if name in kept}
-    part["health"] = [each for each in status["health"] if namespec_of(each) in kept]
+
+    _remove_unused_details(part)
     return part
+
+
+def _filter_by_names(part: StatusBody, names: Sequence[str]) -> None:
+    """Keep the named hosts, applications and processes, and the plans that involve them."""
+    _filter(
+        part,
+        address=lambda name: name in names,
+        application=lambda name: f"{name}:*" in map(as_namespec, names),
+        process=lambda name, hosts: any(
+            matches_name(each, name) or each in hosts for each in names
+        ),
+    )
+    part["plans"] = [
+        plan for plan in part["plans"] if any(plan_involves(name, plan) for name in names)
+    ]
+
+
+def _filter_by_hosts(part: StatusBody, hosts: Collection[str]) -> None:
+    """Keep these hosts, the processes that run on them, and the applications of those processes."""
+    namespecs = {
+        namespec_of(body)
+        for body in part["processes"]
+        if set(hosts).intersection(body["addresses"])
+    }
+    groups = {namespec.partition(":")[0] for namespec in namespecs}
+    _filter(
+        part,
+        address=lambda name: name in hosts,
+        application=lambda name: name in groups,
+        process=lambda name, _hosts: name in namespecs,
+    )
+
+
+def _remove_unused_details(part: StatusBody) -> None:
+    """Remove the health and the copy counts of applications and processes that are not shown."""
+    applications = {body["application_name"] for body in part["applications"]}
+    part["application_health"] = _only(applications, part["application_health"])
+    part["application_copies"] = _only(applications, part["application_copies"])
+
+    namespecs = set(map(namespec_of, part["processes"]))
+    part["copies"] = _only(namespecs, part["copies"])
+    part["health"] = [body for body in part["health"] if namespec_of(body) in namespecs]
+
+
+def _only(names: Collection[str], by_name: Mapping[str, T]) -> dict[str, T]:
+    return {name: value for name, value in by_name.items() if name in names}
 
 
 def _filter(

@@ -101,21 +101,27 @@ class FeedReader:
             yield await self._live()
 
     async def _join(self, after: StreamId | None) -> Batches:
+        """Yield the current state and the missed events to a client that the ring cannot resume.
+
+        Args:
+            after: the ID of the client's last message, or None for a new client.
+        """
         request = self._request
-        present = [await self._feed.snapshot(request.filter)] if request.snapshot else []
-        if not present and not self._feed.summary.agent:
-            present = [self._feed.summary_message()]
-        if self._feed.is_stale:
-            present.append(message_of(Stale()))
+        state = await self._current_state()
         head = self._ring.head
         self._position = head
-        is_moving = after is not None and after.journal != head.journal
-        if after is not None and (head.journal == NO_ID or (is_moving and not after.place.t)):
+
+        if after is not None and not _can_replay(after, head):
             after = None
             yield [message_of(Gap("event", 0, 0))]
-        if not request.filter.wants("event") or (after is None and request.since_ms is None):
-            yield [message.at(head) for message in present or [HEARTBEAT]]
+
+        wants_past = after is not None or request.since_ms is not None
+        if not (wants_past and request.filter.wants("event")):
+            yield [message.at(head) for message in state or [HEARTBEAT]]
             return
+
+        # The state follows an initial gap, and precedes the past events. Its ID is the start of
+        # the replay, so that a client that is disconnected after it misses none of those events.
         replay = JournalReplay(self._feed, self._owner, after, request.since_ms)
         position = replay.position
         async with aclosing(replay.pages()) as pages:
@@ -123,12 +129,25 @@ class FeedReader:
                 if page and page[0].event == "gap":
                     position = page[0].id or position
                     yield [page.pop(0)]
-                if present or page:
-                    yield [*(message.at(position) for message in present), *page]
-                present = []
+                if state or page:
+                    yield [*(message.at(position) for message in state), *page]
+                state = []
+
         assert replay.position is not None, "a replay that is over knows its place"
         self._position = StreamId(head.stream, head.number, *replay.position[2:])
         yield [HEARTBEAT.at(self._position)]
+
+    async def _current_state(self) -> list[StreamMessage]:
+        """Return the messages that describe the present to a client that joins."""
+        messages = []
+        if self._request.snapshot:
+            messages.append(await self._feed.snapshot(self._request.filter))
+        elif not self._feed.summary.agent:
+            messages.append(self._feed.summary_message())  # it shows that the agent is down
+
+        if self._feed.is_stale:
+            messages.append(message_of(Stale()))
+        return messages
 
     async def _live(self) -> list[StreamMessage]:
         assert self._position is not None, "the reader has joined"
@@ -161,3 +180,16 @@ class FeedReader:
             if not is_repeated:
                 batch.append(message if position == message.id else message.at(position))
         return batch
+
+
+def _can_replay(after: StreamId, head: StreamId) -> bool:
+    """Return whether this host's journal can locate the events that follow a client's last one."""
+    # This host has no journal, or its ID is not known yet.
+    if head.journal == NO_ID:
+        return False
+
+    # The client comes from another host. Its event number means nothing here, so it needs a time.
+    if after.journal != head.journal:
+        return bool(after.place.t)
+
+    return True

@@ -107,7 +107,8 @@ class StatisticsHistory:
         except HttpError as problem:
             return problem  # the timestamps of the samples show the gap
         now = time.monotonic()
-        for sample in found if of_processes else [found]:
+        samples = found if of_processes else [found]
+        for sample in samples:
             key = address, sample.get("namespec", "")
             has_room = not of_processes or len(self._series) < BACKGROUND_SERIES_MAX
             if key in self._requested or (keeps_all and (has_room or key in self._series)):

@@ -171,11 +171,12 @@ class _Connection:
             await self._send_event(number, "error", problem.body())
 
     async def _watch(self, number: int, request: Mapping[str, Any]) -> None:
-        query = {
-            key: [str(each) for each in (value if isinstance(value, list) else [value])]
-            for key, value in _object(request, "watch").items()
-            if value is not None
-        }
+        query: dict[str, list[str]] = {}
+        for key, value in _object(request, "watch").items():
+            if isinstance(value, list):
+                query[key] = [str(each) for each in value]
+            elif value is not None:
+                query[key] = [str(value)]
         selected = selection.parse_request(query, ["snapshot", "conflate"])
         conflates = selection.flag(query, "conflate")
         reader = FeedReader(self._parts.feed, self._caller.name, selected)

@@ -273,8 +273,9 @@ class EventLog:
         return outputs
 
     def _find_place(self, boots: Boots) -> Move:
-        for source in self._recognise(boots) if self._recognise is not None else ():
-            self._watermarks.advance(source)
+        if self._recognise is not None:
+            for source in self._recognise(boots):
+                self._watermarks.advance(source)
         t = self._journal_position.t if self._move is None else self._move.t
         return Move(boots, self._watermarks, t)
 
