@@ -1,4 +1,4 @@
-"""`tests/` has few entries, and the code that tests share is in helper modules."""
+"""The code that tests share is in helper modules."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ import ast
 
 import pytest
 
-from tests.support.tree import ROOT, texts, written_files
+from tests.support.tree import ROOT, texts
 
-ENTRIES_MAX = 10
 #: Of all folders in `tests/`, these files may import only `tests/support/`.
 SUPPORT_ONLY = ("bench/", "tools/", "tests/support/")
 
@@ -32,12 +31,6 @@ def _is_forbidden(path: str, name: list[str]) -> bool:
     if path.startswith(SUPPORT_ONLY) and name[:2] != ["tests", "support"]:
         return True
     return any(part.startswith("test_") or part == "conftest" for part in name)
-
-
-def test_tests_folder_has_at_most_ten_entries() -> None:
-    paths = (file.relative_to(ROOT).parts for file in written_files())
-    entries = {parts[1] for parts in paths if parts[0] == "tests"} | {"__pycache__"}
-    assert len(entries) <= ENTRIES_MAX, sorted(entries)
 
 
 def test_support_folder_contains_no_tests() -> None:

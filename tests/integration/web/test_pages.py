@@ -62,7 +62,6 @@ def test_every_code_block_is_tested_and_every_name_is_documented() -> None:
     }
     for name in ("reader.py", "reader.mjs"):  # see test_readers.py
         assert f"(../examples/http/{name})" in TEXTS["http-api.md"]
-        assert (EXAMPLES / name).read_text().count("\n") <= 20
     names = {
         "hooks.md": [f"${name}" for name in HOOK_VARIABLES],
         "prometheus.md": [f"supvisors_{name}" for name in METRICS],

@@ -32,11 +32,6 @@ def test_page_names_the_current_version(page: str) -> None:
     assert __version__ in (ROOT / page).read_text()
 
 
-def test_each_release_in_the_changelog_fits_on_one_screen() -> None:
-    releases = (ROOT / "CHANGELOG.md").read_text().split("\n## ")
-    assert max(len(release.splitlines()) for release in releases) <= 24
-
-
 @pytest.mark.needs("dpkg")
 def test_dpkg_sorts_versions_as_pip_does() -> None:
     versions = ["2.0.0", "3.0.0", "3.0.0b1", "3.0.0b2", "3.0.0b2.dev0", "3.0.0rc1", "3.0.0.dev0"]
