@@ -40,13 +40,13 @@ lint: $(DEV)  ## check the formatting, and run ruff and mypy
 	@status=0; for tool in "ruff format --check ." "ruff check ." mypy; do \
 	  echo "$$tool"; $(BIN)/$$tool || status=1; done; exit $$status
 
-check: lint  ## run lint and the unit tests, which start no supervisord
-	@$(TEST) --logs build/test-logs/check -m "not slow" $(ARGS)
+check: lint  ## run lint and the fast tests, which start no supervisord (90 seconds)
+	@$(TEST) --suite main --logs build/test-logs/check --ignore tests/integration $(ARGS)
 
-test: setup-main  ## run the unit tests and an end-to-end test of each component (eight minutes)
+test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
 	@$(TEST) --suite main $(ARGS)
 
-test-all: setup  ## run all tests that CI runs (25 minutes), or some: ARGS="tests/integration -k reload"
+test-all: setup  ## run all tests that CI runs (half an hour), or some: ARGS="tests/integration -k reload"
 	@$(TEST) $(ARGS)
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes

@@ -25,7 +25,7 @@ from tests.stress.fuzz.statefiles import StateFiles
 from tests.stress.fuzz.taps import Taps
 from tests.stress.fuzz.target import FuzzTarget
 
-#: The targets by name, each with its number of inputs in `make check`.
+#: The targets by name, each with its number of inputs in `make test-all`.
 TARGETS: Final[dict[str, tuple[type[FuzzTarget], int]]] = {
     "envelopes": (Envelopes, 3000),
     "members": (Members, 200),

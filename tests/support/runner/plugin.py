@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.runner import results
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS, is_available, is_ci
-from tests.support.runner.suites import SUITES, suite_of
+from tests.support.runner.suites import SUITES, has_only_extra_tests, suite_of
 from tests.support.tree import ROOT
 
 ERROR_LINES_MAX = 5
@@ -80,9 +80,13 @@ def _is_in_target(item: pytest.Item, config: pytest.Config) -> bool:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Save the time that importing the other group's modules would take."""
+    """Save the time that importing the modules of another group or suite would take."""
+    if collection_path.suffix != ".py":
+        return None
     is_other = _is_below(collection_path, CPU_FOLDERS) != (config.option.group == "cpu")
-    if config.option.group and collection_path.suffix == ".py" and is_other:
+    if config.option.group and is_other:
+        return True
+    if config.option.suite == "main" and has_only_extra_tests(collection_path):
         return True
     return None
 

@@ -11,7 +11,7 @@ SUITES = ("main", "extra")
 
 #: All tests in this folder are slow.
 INTEGRATION = ROOT / "tests" / "integration"
-#: The slow tests of the main suite. `make test` should take about eight minutes on two cores.
+#: The slow tests of the main suite. `make test` should take about three minutes on two cores.
 #: build/test-logs/*/durations.txt shows the time of each file and test.
 SMOKE = INTEGRATION / "smoke"
 
@@ -20,6 +20,11 @@ MAIN_REQUIREMENTS = frozenset(
     {"java", "cpp", "chromium", "npm", "tmux"}
     | {"root", "mount", "open-files", "unlimited-file-size", "ipv6", "time-slices"}
 )
+
+
+def has_only_extra_tests(file: Path) -> bool:
+    """Return whether a file's location alone puts all its tests in the extra suite."""
+    return file.is_relative_to(INTEGRATION) and not file.is_relative_to(SMOKE)
 
 
 def suite_of(file: Path, needs: Collection[str], *, is_slow: bool) -> str:

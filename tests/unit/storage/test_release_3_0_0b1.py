@@ -143,7 +143,7 @@ def test_pid_table_keeps_the_running_processes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(PidEntry, "is_running", lambda _entry: True)
-    path = shutil.copy(FILES / "plugin/programs", tmp_path)
+    path = str(shutil.copy(FILES / "plugin/programs", tmp_path))
     writer = json.loads(Path(path).read_text().splitlines()[0])
 
     entries = {entry.namespec: entry for entry in survivors(path, writer["pid"])}
