@@ -7,6 +7,8 @@ import pytest
 from supvisors.domain.model import Topology
 from tests.support.sim.clone_world import DIRECTORS, MESH, STAR, CloneWorld, agent_of
 
+pytestmark = pytest.mark.slow
+
 DB = "shop:db"
 
 

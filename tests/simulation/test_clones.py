@@ -123,6 +123,7 @@ def test_cloned_machine_can_replace_a_dead_host_under_a_newly_promoted_master() 
     assert runs_db(clone.host)
 
 
+@pytest.mark.slow
 def test_another_machine_does_not_take_the_name_of_a_silent_nats_member() -> None:
     cluster = CloneWorld(NATS, "delta")
     cluster.original.freeze()
@@ -151,6 +152,7 @@ def test_a_host_that_boots_with_a_new_ip_address_rejoins_by_itself(
     assert agent_of(cluster.hosts["beta"]).view.warnings == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause_s", [0.0, 0.7, 2.5, 4.0, 6.0, 20.0])
 @pytest.mark.parametrize("topology", [MESH, STAR, NATS])
 def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(
@@ -170,6 +172,7 @@ def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(
     assert not any(agent_of(host).core.own_name.is_suspended for host in hosts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("topology", [MESH, NATS])
 def test_directors_move_one_by_one_to_clones_that_are_already_running(topology: Topology) -> None:
     cluster = CloneWorld(topology, "gamma")
@@ -191,6 +194,7 @@ def test_directors_move_one_by_one_to_clones_that_are_already_running(topology: 
     assert all(agent_of(host).core.statuses().master for host in current.values())
 
 
+@pytest.mark.slow
 def test_suspended_director_grants_no_name_whose_holder_sends_heartbeats(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -209,6 +213,7 @@ def test_suspended_director_grants_no_name_whose_holder_sends_heartbeats(
         assert not core.own_name.admits("beta", other)
 
 
+@pytest.mark.slow
 def test_clone_of_a_fenced_host_does_not_lead_without_a_table() -> None:
     cluster = CloneWorld(MESH, "alpha", quorum=1)
     cluster.inject(Fault(0.0, "fence", ("beta", "alpha")))
@@ -220,6 +225,7 @@ def test_clone_of_a_fenced_host_does_not_lead_without_a_table() -> None:
     assert not runs_db(clone.host)
 
 
+@pytest.mark.slow
 def test_a_host_is_probed_at_its_new_ip_address_after_the_directors_restart() -> None:
     cluster = CloneWorld(NATS, "delta")
     cluster.original.ip = "10.0.0.50"

@@ -13,6 +13,8 @@ from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
 from tests.support.sim.workload import Program
 
+pytestmark = pytest.mark.slow
+
 SERVICE: Final = ProcessRule(
     start_sequence=1,
     expected_loading=20,

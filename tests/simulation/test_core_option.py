@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+import pytest
+
 from supvisors.core import PeerLimits
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action
@@ -61,6 +63,7 @@ def test_startup_waits_for_every_host_of_the_core() -> None:
     assert (cluster.masters(), cluster.running()) == ({None}, [])
 
 
+@pytest.mark.slow
 def test_consoles_neither_become_master_nor_count_towards_the_quorum() -> None:
     cluster = CoreOptionWorld()
     cluster.start(*CONSOLES, *SERVERS)

@@ -18,6 +18,8 @@ from tests.support.sim.host import Agent
 from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.workload import Program, Workload
 
+pytestmark = pytest.mark.slow
+
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta", "gamma")
 WEB: Final = ("shop", "web_1")
 PROGRAMS: Final = (WEB, ("shop", "database"), ("office", "reports"), ("station", "camera"))

@@ -12,6 +12,7 @@ from tests.support.sim.scenarios import Scenario
 from tests.support.sim.workload import Program
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "strategy",
     [RunningFailureStrategy.RESTART_APPLICATION, RunningFailureStrategy.STOP_APPLICATION],

@@ -7,6 +7,8 @@ import pytest
 from tests.support.sim.faults import Fault
 from tests.support.sim.self_fence import MESH, cluster, endings
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("host", ["alpha", "gamma"])
 def test_failover_after_a_power_cut(host: str) -> None:

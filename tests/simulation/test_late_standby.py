@@ -15,6 +15,8 @@ from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
 
+pytestmark = pytest.mark.slow
+
 STORE: Final = ProcessRule(
     start_sequence=1,
     addresses=("beta", "gamma"),

@@ -25,6 +25,8 @@ from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.workload import Program, Workload
 from tests.support.web.hooks import Receiver
 
+pytestmark = pytest.mark.slow
+
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta")
 WEB: Final = "shop:web"
 SPREAD: Final = "<failover>spread</failover>"
@@ -111,7 +113,6 @@ def test_warning_lasts_even_if_the_table_arrives_before_the_event_of_a_failure()
         assert all(agent.view.warnings for agent in cluster.agents)
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(HOUR_S * (SOAK_SCALE or 1))
 @pytest.mark.parametrize(
     ("elements", "days"),

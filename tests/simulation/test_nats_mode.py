@@ -21,6 +21,8 @@ from tests.support.sim.invariant import InvariantError
 from tests.support.sim.star_world import StarWorld
 from tests.support.sim.workload import Program, Workload
 
+pytestmark = pytest.mark.slow
+
 HOSTS: tuple[str, ...] = NAMES[:4]
 DIRECTORS = NAMES[:3]
 QUIET = Workload(programs={("shop", "web"): Program(autostart=1.0)}, quorum=1)

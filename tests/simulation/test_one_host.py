@@ -231,6 +231,7 @@ def test_a_dry_run_lists_the_steps_for_the_named_host(
     assert unchanged.preview(*call) == steps
 
 
+@pytest.mark.slow
 def test_a_drained_host_accepts_only_stops(cluster: HostCommandWorld) -> None:
     cluster.do("drain", "gamma", True)
     cluster.duplicate(DB, "gamma")
@@ -247,6 +248,7 @@ def test_a_drained_host_accepts_only_stops(cluster: HostCommandWorld) -> None:
     assert cluster.where(WEB) == ["alpha", "beta"]
 
 
+@pytest.mark.slow
 def test_a_lost_host_accepts_only_the_stop_of_its_replica(cluster: HostCommandWorld) -> None:
     cluster.hosts["gamma"].lose_power()
     cluster.pass_time(SETTLE_S)
@@ -260,6 +262,7 @@ def test_a_lost_host_accepts_only_the_stop_of_its_replica(cluster: HostCommandWo
     assert cluster.pids(WEB) == before[WEB]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["alpha", "gamma"])
 @pytest.mark.parametrize("name", [DB, WEB, PLAIN])
 def test_restart_and_stop_leave_the_other_copies_alone(
@@ -293,6 +296,7 @@ def test_a_repeated_stop_of_a_duplicate_spares_the_other_copy(cluster: HostComma
     assert cluster.pids(DB) == before
 
 
+@pytest.mark.slow
 def test_a_stop_during_the_restart_of_a_duplicate_wins(cluster: HostCommandWorld) -> None:
     cluster.duplicate(DB, "gamma")
     request = cluster.send("restart_programs", DB, "", "gamma", "", 0, True)
@@ -303,6 +307,7 @@ def test_a_stop_during_the_restart_of_a_duplicate_wins(cluster: HostCommandWorld
     assert cluster.where(DB) == []
 
 
+@pytest.mark.slow
 def test_the_stop_of_a_group_on_one_host_succeeds_with_a_duplicate(
     cluster: HostCommandWorld,
 ) -> None:
@@ -311,6 +316,7 @@ def test_the_stop_of_a_group_on_one_host_succeeds_with_a_duplicate(
     assert (cluster.where(DB), cluster.where(WEB)) == (["alpha"], ["alpha", "beta"])
 
 
+@pytest.mark.slow
 def test_a_stopped_replica_stays_stopped_after_agent_restarts_and_a_reboot(
     cluster: HostCommandWorld,
 ) -> None:
@@ -329,6 +335,7 @@ def test_a_stopped_replica_stays_stopped_after_agent_restarts_and_a_reboot(
     assert cluster.where(WEB) == list(HOSTS)
 
 
+@pytest.mark.slow
 def test_a_start_on_one_host_leaves_the_other_replicas_stopped(cluster: HostCommandWorld) -> None:
     assert cluster.do("stop_application", "shop", True) == ""
     assert cluster.do("start_programs", WEB, "", "beta", "", False, True) == ""
@@ -374,6 +381,7 @@ def test_a_moved_program_keeps_its_failover(cluster: HostCommandWorld) -> None:
     cluster.until(lambda: cluster.where(DB) == ["alpha"])
 
 
+@pytest.mark.slow
 def test_a_move_falls_back_and_fails_if_the_target_cannot_start_it(
     cluster: HostCommandWorld,
 ) -> None:
@@ -401,6 +409,7 @@ def test_the_next_master_finishes_a_move(cluster: HostCommandWorld, fault: str) 
     assert cluster.where(DB) == ["gamma"]
 
 
+@pytest.mark.slow
 def test_a_move_falls_back_and_fails_if_the_target_is_lost(cluster: HostCommandWorld) -> None:
     request = _move_until_stopping(cluster)
     cluster.hosts["gamma"].lose_power()
@@ -408,6 +417,7 @@ def test_a_move_falls_back_and_fails_if_the_target_is_lost(cluster: HostCommandW
     assert cluster.where(DB) == ["alpha"]
 
 
+@pytest.mark.slow
 def test_a_stop_during_a_move_wins(cluster: HostCommandWorld) -> None:
     request = _move_until_stopping(cluster)
     assert cluster.do("stop_process", DB, True) == ""

@@ -21,8 +21,9 @@ from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program
 from tests.support.sim.world import World
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize("seed", baseline.TEST_SEEDS)
 @pytest.mark.parametrize("world", WORLDS)
 def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
@@ -32,7 +33,6 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
     assert not differences, "\n".join(differences)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("world", "seed"),
     [
@@ -114,7 +114,6 @@ def test_scripted_scenario_has_only_the_failures_listed_in_the_baseline(name: st
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "seed"),
     [

@@ -19,6 +19,7 @@ from tests.support.sim.world import World
 LONG: Final = pytest.mark.long("soak")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "host", "kind"),
     [
@@ -54,6 +55,7 @@ def test_program_survives_a_change_of_master(topology: Topology, host: str) -> N
     assert endings(world) == [(host, None)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "host"), [(MESH, "gamma"), (MESH, "alpha"), (STAR, "alpha"), (NATS, "delta")]
 )
@@ -74,6 +76,7 @@ def test_auto_survives_a_killed_agent_and_a_short_outage(topology: Topology, hos
     ]
 
 
+@pytest.mark.slow
 def test_new_master_waits_for_the_permits_that_only_another_voter_has_confirmed() -> None:
     """Beta's own last confirmation is ten seconds older than alpha's last permit."""
     faults = Fault(20.0, "cut", ("alpha", "beta"), 50.0), Fault(30.0, "cut off", ("alpha",), 40.0)
@@ -93,6 +96,7 @@ def deposed_master() -> World:
     return cluster(STAR, "delta", *(Fault(30.0, "cut", pair, 70.0) for pair in cuts))
 
 
+@pytest.mark.slow
 def test_master_without_a_majority_renews_no_permit() -> None:
     assert endings(deposed_master()) == [("delta", Ending.FENCED), ("gamma", None)]
 
@@ -106,6 +110,7 @@ def first_runs(*, is_fenced: bool = True) -> list[Run]:
     return world.history.runs
 
 
+@pytest.mark.slow
 def test_no_permit_is_renewed_without_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
     """The master still receives the voters' heartbeats, so it does not step down."""
     assert len(first_runs()) == 1

@@ -124,6 +124,7 @@ def test_deposed_master_commits_nothing(cluster: TableWorld) -> None:
         assert not has(agent, FIRST)
 
 
+@pytest.mark.slow
 def test_large_batch_is_committed_and_fetched_whole(
     cluster: TableWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -271,6 +272,7 @@ def test_cluster_continues_with_the_last_surviving_table_once_all_directors_resp
     assert has(cluster.master, FIRST)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", [NAMES, NAMES[::-1]], ids=["master first", "master last"])
 def test_voters_follow_orderly_shutdowns_down_to_three_and_back(order: tuple[str, ...]) -> None:
     cluster = TableWorld(5)
@@ -285,6 +287,7 @@ def test_voters_follow_orderly_shutdowns_down_to_three_and_back(order: tuple[str
     assert has(cluster.master, *map(ApplicationRecord, order[:3]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [3, 4, 5])
 def test_cluster_restarts_without_the_host_that_was_shut_down_last(count: int) -> None:
     cluster = TableWorld(count)
@@ -328,6 +331,7 @@ def test_one_host_of_two_continues_after_the_other_is_shut_down() -> None:
     cluster.commit(FIRST)
 
 
+@pytest.mark.slow
 def test_cluster_shutdown_leaves_the_voters_unchanged() -> None:
     cluster = TableWorld(5)
     cluster.operators._send("alpha", None, "shutdown")

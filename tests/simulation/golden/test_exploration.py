@@ -25,11 +25,13 @@ def all_events(application: str) -> tuple[str, ...]:
     return tuple(name for name in EVENTS if (application, name) != ("replicas", "move db"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("application", APPLICATIONS)
 def test_no_single_event_during_the_first_start_violates_a_property(application: str) -> None:
     assert explore(Search(application, 1, all_events(application), is_settled_first=False)) > 400
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "search",
     [

@@ -10,14 +10,10 @@ import pytest
 
 from tests.stress.fuzz.__main__ import TARGETS
 
-#: The targets that start real processes.
-MARKS = {
-    "http": [pytest.mark.slow],
-    "director": [pytest.mark.slow],
-    "director-nats": [pytest.mark.slow, pytest.mark.long("live-long")],
-}
+MARKS = {"director-nats": [pytest.mark.long("live-long")]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, ())) for n in TARGETS])
 def test_fuzz_target_survives_random_input(name: str, tmp_path: Path) -> None:
     make, count = TARGETS[name]

@@ -112,6 +112,7 @@ async def story(nats_servers: NatsServers) -> None:
         assert (await read_history(host.store, HistoryQuery(8, "other", FIRST, 0))).events == ()
 
 
+@pytest.mark.slow
 def test_each_event_is_stored_once_over_outages_and_restarts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -142,6 +143,7 @@ def test_backlog_and_recovery_are_each_logged_once(
         asyncio.run(behind(nats_servers))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", [0, 4])
 def test_warns_about_events_evicted_before_they_were_stored(tmp_path: Path, kept: int) -> None:
     async def lacking(nats_servers: NatsServers) -> None:

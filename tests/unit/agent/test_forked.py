@@ -43,6 +43,7 @@ def test_work_is_rejected_on_timeout_or_when_the_queue_is_full() -> None:
     assert "try again later" in last
 
 
+@pytest.mark.slow
 def test_caller_that_fills_the_queue_delays_another_caller_by_only_one_computation() -> None:
     finished: list[str] = []
 

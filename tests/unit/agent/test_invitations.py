@@ -143,6 +143,7 @@ def test_invalid_roster_entry_is_rejected(
         Director(tmp_path).admission.entry(*entry)
 
 
+@pytest.mark.slow
 def test_arbitrary_roster_entry_is_valid_in_address_list_or_gets_a_one_line_error(
     tmp_path: Path,
 ) -> None:
@@ -287,6 +288,7 @@ def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Pat
     assert [path.name for path in state_dir.rglob("*") if path.is_file()] == ["self"]
 
 
+@pytest.mark.slow
 def test_invitation_can_be_used_once_and_expires(tmp_path: Path) -> None:
     director = Director(tmp_path)
     gamma = director.host("gamma")
@@ -322,6 +324,7 @@ def test_invitation_can_be_used_once_and_expires(tmp_path: Path) -> None:
     assert [entry.name for entry in director.roster] == ["alpha", "beta", "gamma"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_console", [False, True])
 def test_an_invited_host_gets_a_reserved_name_only_after_approval(
     tmp_path: Path, is_console: bool
@@ -354,6 +357,7 @@ def test_the_longest_name_fits_every_key_file(tmp_path: Path) -> None:
     assert not director.store.load().removed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_keys", [False, True])
 def test_only_an_invitation_for_its_name_admits_a_console(tmp_path: Path, has_keys: bool) -> None:
     director = Director(tmp_path, has_keys, cluster="star", directors="alpha", consoles="desk")

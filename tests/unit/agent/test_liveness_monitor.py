@@ -151,6 +151,7 @@ async def test_the_probe_tries_the_reported_ip_address_and_the_name(
         clone.kill()
 
 
+@pytest.mark.slow
 @async_test
 async def test_idle_probe_connection_reports_nothing_until_supervisord_dies() -> None:
     async with two() as (supervisord, peer):
@@ -183,6 +184,7 @@ async def test_unresponsive_probe_port_is_retried_rarely_until_the_core_requests
     assert peer.reports == [SILENT]
 
 
+@pytest.mark.slow
 @async_test
 async def test_returning_supervisord_is_reported_alive_without_a_probe_request() -> None:
     async with two() as (supervisord, peer):
@@ -297,6 +299,7 @@ async def test_reloading_supervisord_is_not_reported_gone() -> None:
         await peer.until_reported(ALIVE)
 
 
+@pytest.mark.slow
 @async_test
 async def test_supervisord_that_never_finishes_reloading_is_reported_gone(
     monkeypatch: pytest.MonkeyPatch,

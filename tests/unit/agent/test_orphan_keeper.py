@@ -213,6 +213,7 @@ def test_processes_that_are_already_gone_are_reported_immediately(
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
     run_scenario: RunScenario,
 ) -> None:
@@ -238,6 +239,7 @@ def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(
     run_scenario: RunScenario,
 ) -> None:
@@ -258,6 +260,7 @@ def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_stubborn", [False, True])
 @pytest.mark.parametrize("crashes", [False, True])
 def test_process_group_of_a_service_ends_with_it(
@@ -279,6 +282,7 @@ def test_process_group_of_a_service_ends_with_it(
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 def test_orphan_that_was_stopping_is_killed_after_stopwaitsecs(run_scenario: RunScenario) -> None:
     async def scenario(orphans: Orphans) -> None:
         orphans.spawn("stubborn", STUBBORN, S.STOPPING, stopwaitsecs=1)

@@ -101,6 +101,7 @@ def test_memory_shared_with_workers_counts_once(preforked: int) -> None:
     assert 50_000_000 < server["memory_bytes"] < 100_000_000
 
 
+@pytest.mark.slow
 def test_memory_limit_agrees_with_the_statistics(preforked: int) -> None:
     (server,) = UsageMeter().processes({"g:server": preforked})
     size_bytes = server["memory_bytes"]
@@ -108,6 +109,7 @@ def test_memory_limit_agrees_with_the_statistics(preforked: int) -> None:
     assert "exceeded" in asyncio.run(MemoryProbe().probe(preforked, size_bytes * 3 // 4, 0))
 
 
+@pytest.mark.slow
 @pytest.mark.needs("root")
 def test_user_who_may_not_measure_shared_memory_enforces_only_a_certain_excess(
     preforked: int,

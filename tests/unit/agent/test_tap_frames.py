@@ -358,6 +358,7 @@ def by_name(processes: list[ProcessInfo]) -> list[ProcessInfo]:
     return sorted(processes, key=lambda info: (info.group, info.name))
 
 
+@pytest.mark.slow
 @given(LISTS, STEPS)
 def test_rewinding_a_snapshot_restores_every_earlier_process_list(
     base: list[tuple[str, str]], steps: list[tuple[Any, ...]]

@@ -518,6 +518,7 @@ def end(parent: subprocess.Popen[str]) -> None:
     parent.wait()
 
 
+@pytest.mark.slow
 @async_test
 async def test_link_reports_when_its_parent_process_has_exited(path: str) -> None:
     async with tap_and_agent(path) as (tap, _):

@@ -33,6 +33,7 @@ def texts(node: ast.AST) -> Iterator[str]:
                 yield from texts(child)
 
 
+@pytest.mark.slow
 def test_servers_name_an_option_only_as_part_of_a_whole_command() -> None:
     found = [
         (path.name, text)

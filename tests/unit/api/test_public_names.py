@@ -6,6 +6,8 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
 import supvisors
 from supvisors.web.routes.openapi import document
 
@@ -19,6 +21,7 @@ def test_openapi_document_has_no_removed_word() -> None:
     assert WORDS.findall(str(document())) == []
 
 
+@pytest.mark.slow
 def test_no_key_option_metric_or_file_name_has_a_removed_word() -> None:
     """In the sources, such a name is a string without spaces, or an annotated name."""
     found = []

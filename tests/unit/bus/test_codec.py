@@ -95,6 +95,7 @@ APPLYING = CallEnvelope(
 OUTCOME = CallResultEnvelope(CallResult("1", "FAILED", "why"))
 
 
+@pytest.mark.slow
 @given(envelopes())
 def test_envelope_survives_a_round_trip(envelope: Envelope) -> None:
     assert CODEC.decode(CODEC.encode(envelope)) == envelope
@@ -105,6 +106,7 @@ def test_random_bytes_decode_or_raise_peer_message_error(data: bytes) -> None:
     decode_outcome(data)
 
 
+@pytest.mark.slow
 @given(envelopes(), envelopes(), st.randoms(use_true_random=False))
 def test_mutated_envelope_decodes_or_raises_peer_message_error(
     envelope: Envelope, other: Envelope, rng: random.Random

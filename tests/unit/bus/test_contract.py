@@ -484,6 +484,7 @@ def test_fetch_returns_the_missing_records_or_else_a_snapshot(driver: Driver, al
     assert answer("b1", None) == NothingYet(5, "alpha")
 
 
+@pytest.mark.slow
 def test_fetch_returns_a_snapshot_when_the_outbox_has_evicted_the_records(
     driver: Driver, alpha: Agent
 ) -> None:

@@ -57,6 +57,7 @@ def test_time_for_which_a_flooding_host_is_ignored_doubles_and_resets_after_the_
     assert exceed(limit, now_s + MUTE_MAX_S) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("port", ["broadcasts", "requests"])
 def test_a_director_of_a_star_disconnects_a_flooding_member_for_a_while(
     port: str, monkeypatch: pytest.MonkeyPatch

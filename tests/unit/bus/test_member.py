@@ -57,6 +57,7 @@ NOT_ITS_OWN = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_random_messages_neither_crash_the_core_nor_corrupt_its_output(seed: int) -> None:
     member = Member(seed)
@@ -152,6 +153,7 @@ def test_list_with_too_many_programs_is_rejected(envelope: Callable[[], Any]) ->
     assert reason.startswith("invalid value")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("field", "entry", "count"),
     [
@@ -177,6 +179,7 @@ _ONE_MORE = ProcessInfo("one", "more", ProcessState.STOPPED)
 _ITS_REPORT = ProgramReport("one:more")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("is_about_reports", "make_record"),
     [

@@ -136,6 +136,7 @@ class StreamSimulation:
                     shown = seq
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**32), st.sampled_from([0.0, 0.1, 0.5]))
 def test_receiver_catches_up_in_order_on_an_unreliable_network(seed: int, faults: float) -> None:
     rng = random.Random(seed)

@@ -43,6 +43,7 @@ def deliver(sender: str, message: TableMessage) -> tuple[list[object], list[str]
     ], dropped
 
 
+@pytest.mark.slow
 def test_batch_of_30000_records_arrives_whole() -> None:
     records = (Assignment(f"shop:p{n}", "", RunRecord("beta", "boot", n)) for n in range(30_000))
     update = TableUpdate(EPOCH, Batch(None, Version(1, 1), tuple(records)))

@@ -33,6 +33,7 @@ def taken_port() -> Iterator[int]:
         yield sock.getsockname()[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("option", [[], ["-c"], ["--conf"]])
 def test_a_valid_file_prints_ok_with_a_summary(
     option: list[str], tmp_path: Path, free_port: int
@@ -277,6 +278,7 @@ def test_notes_that_two_hosts_need_a_witness(
     assert [str(each.severity) for each in notes] == ["info"] * is_noted
 
 
+@pytest.mark.slow
 def test_only_json_notes_that_any_host_can_control_programs_without_directors(
     tmp_path: Path,
 ) -> None:
@@ -288,6 +290,7 @@ def test_only_json_notes_that_any_host_can_control_programs_without_directors(
         assert len([line for line in notes if "programs on every host" in line]) == count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "expected"), FINDINGS.items())
 def test_each_finding_is_one_line_with_its_location(
     text: str, expected: tuple[str, str], tmp_path: Path

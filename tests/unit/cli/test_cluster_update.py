@@ -56,6 +56,7 @@ def begun(stub: Stub, step: str = "try") -> list[str]:
     return [call[1] for call in stub.asked if call[0] == "update_groups" and call[3] == step]
 
 
+@pytest.mark.slow
 def test_hosts_with_the_same_result_are_grouped_in_the_output(
     tmp_path: Path, capsys: Capture
 ) -> None:

@@ -68,6 +68,7 @@ def test_an_invalid_server_url_does_not_reveal_the_environment(tmp_path: Path) -
     assert_no_environment(raised.value)
 
 
+@pytest.mark.slow
 def test_a_running_host_does_not_reveal_the_environment(tmp_path: Path) -> None:
     with hosted(tmp_path) as host:
         host.supervisord.environment["CANARY"] = "canary"

@@ -19,6 +19,7 @@ def imported(*arguments: str) -> set[str]:
     return {line.rpartition("|")[2].strip() for line in lines[1:]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "ours_max", "banned"),
     [

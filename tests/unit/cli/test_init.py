@@ -24,6 +24,7 @@ from tests.support.disks import mounted_disk
 from tests.support.ports import internal_port
 
 
+@pytest.mark.slow
 def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path: Path) -> None:
     conf = debian_like(tmp_path)
     done = init(conf, "--example", "--name", "first")
@@ -49,6 +50,7 @@ def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path:
     assert [gap["reason"] for gap in checked["no_failover"]] == ["single_host"]
 
 
+@pytest.mark.slow
 def test_a_second_run_changes_nothing_but_can_add_the_example(tmp_path: Path) -> None:
     conf = debian_like(tmp_path)
     init(conf)
@@ -61,6 +63,7 @@ def test_a_second_run_changes_nothing_but_can_add_the_example(tmp_path: Path) ->
     assert changed == {"supvisors-example.conf"}
 
 
+@pytest.mark.slow
 def test_json_lists_the_changed_files_and_none_on_a_second_run(tmp_path: Path) -> None:
     conf = debian_like(tmp_path)
     first, second = (json.loads(run("init", "--yes", "--json", "-c", conf).stdout) for _ in "12")
@@ -70,6 +73,7 @@ def test_json_lists_the_changed_files_and_none_on_a_second_run(tmp_path: Path) -
     assert second["result"] == {"files": [], "new_key": False, "reload": False}
 
 
+@pytest.mark.slow
 def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) -> None:
     conf = debian_like(tmp_path)
     before = snapshot(tmp_path)
@@ -83,6 +87,7 @@ def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) ->
     assert snapshot(tmp_path) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "mode", "words", "facts"),
     [
@@ -183,6 +188,7 @@ def test_warns_of_a_port_that_is_in_use(tmp_path: Path) -> None:
     assert f"listening on 127.0.0.1:{port}" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.needs("mount")
 def test_changes_nothing_when_the_disk_fills_up_at_any_step(tmp_path: Path) -> None:
     with mounted_disk(tmp_path / "disk", size_mb=1) as disk:

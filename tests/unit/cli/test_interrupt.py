@@ -109,6 +109,7 @@ def unread_output() -> Iterator[None]:
             os.close(descriptor)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("when", ["before the write", "in the write"])
 def test_a_signal_unblocks_a_write_to_a_full_pipe(when: str) -> None:
     is_set = threading.Timer(0.1, os.kill, (os.getpid(), NUMBER))

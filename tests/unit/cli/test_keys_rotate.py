@@ -40,6 +40,7 @@ class Host:
 NAMES = ("alpha", "beta", "gamma")
 
 
+@pytest.mark.slow
 def test_unreachable_peers_block_a_rotation_until_they_are_excluded(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -50,6 +50,7 @@ def content(vault: Path) -> dict[str, tuple[int, str]]:
     return {"": (vault.stat().st_uid, ""), **found}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "attack",
     [

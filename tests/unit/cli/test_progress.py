@@ -79,6 +79,7 @@ def shown(stub: Stub, directory: Path, concerns: Any = lambda _plan: True, **con
     return out.getvalue()
 
 
+@pytest.mark.slow
 def test_progress_prints_one_line_per_change(tmp_path: Path) -> None:
     first = [plan("web:db", "web:app", "web:front")]
     text = shown(Slow(first, first, *[[plan("web:app", "web:front")]] * 3), tmp_path)
@@ -88,6 +89,7 @@ def test_progress_prints_one_line_per_change(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.slow
 def test_progress_names_the_check_that_a_start_waits_for(tmp_path: Path) -> None:
     check = "web:db waits for its readiness check tcp 127.0.0.1:5432"
     waiting = [plan("web:db") | {"why": f"an operator started web; {check}", "waits": [check]}]
@@ -98,6 +100,7 @@ def test_other_plans_are_not_shown(tmp_path: Path) -> None:
     assert shown(Slow([plan("web:db")]), tmp_path, lambda _plan: False) == GENERAL
 
 
+@pytest.mark.slow
 def test_progress_on_a_terminal_is_one_line_that_is_erased_afterwards(tmp_path: Path) -> None:
     looks = [[plan("web:db")]] * 3
     text = shown(Slow(*looks, []), tmp_path, force_terminal=True, width=80)
@@ -105,6 +108,7 @@ def test_progress_on_a_terminal_is_one_line_that_is_erased_afterwards(tmp_path: 
     assert text.endswith(("\x1b[2K", "\x1b[?25h"))
 
 
+@pytest.mark.slow
 def test_a_failed_progress_query_is_ignored(tmp_path: Path) -> None:
     stub = Slow(refused("FAILED", "no agent answers"), *[[plan("web:db")]] * 3)
     assert shown(stub, tmp_path).removesuffix(GENERAL) == GENERAL + "starting web:db\n"

@@ -47,6 +47,7 @@ def test_an_unknown_command_subcommand_or_option_is_detected(line: str) -> None:
     assert not exists(quoted)
 
 
+@pytest.mark.slow
 def test_every_quoted_command_exists() -> None:
     quoted = {
         (str(file.relative_to(ROOT)), line)

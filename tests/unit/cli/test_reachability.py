@@ -97,6 +97,7 @@ def test_reports_encryption_on_one_side_only(host: Host) -> None:
     assert "pass --server-key and --key" in message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [b"300", b"400"])
 def test_reports_a_client_key_that_is_not_authorized(host: Host, status: bytes) -> None:
     """The ZAP status (RFC 27) must not matter, although only one of them reaches the client."""
@@ -133,6 +134,7 @@ def refusing(host: Host, status: bytes) -> Iterator[None]:
         thread.join()
 
 
+@pytest.mark.slow
 def test_reports_a_server_that_is_not_an_event_port() -> None:
     """The server waits silently for a request in its own protocol, as supervisord does."""
     with socket.create_server((HOST, 0)) as server:

@@ -22,6 +22,7 @@ def test_the_committed_reference_is_current() -> None:
     assert is_current, "docs/commands.md is out of date: run 'make fmt' to regenerate it"
 
 
+@pytest.mark.slow
 def test_the_committed_index_is_current() -> None:
     assert command_index.TARGET.read_text() == command_index.source(), "run 'make fmt'"
 

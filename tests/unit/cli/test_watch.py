@@ -48,6 +48,7 @@ class Terminal:
         os.close(self.end)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_watch_shows_updates_and_restores_the_screen_on_exit(
     number: signal.Signals, tmp_path: Path

@@ -33,6 +33,7 @@ class Quiet(SupvisorsEventInterface):
         pass
 
 
+@pytest.mark.slow
 def test_only_clients_with_an_authorized_key_can_connect(
     tmp_path: Path, context: zmq.Context[Any]
 ) -> None:

@@ -45,6 +45,7 @@ def test_plain_python_examples_print_every_message(publisher: Publisher, script:
         check_prints_every_message(publisher, program)
 
 
+@pytest.mark.slow
 def test_print_events_example_prints_every_message_as_json(publisher: Publisher) -> None:
     with running(*python("print_events.py", publisher.port)) as program:
         assert publisher.next_subscription() == b"\x01"
@@ -69,6 +70,7 @@ def next_nginx_line(program: Program) -> tuple[str, str]:
             return "event", ProcessState(line["event"]["state"]).name
 
 
+@pytest.mark.slow
 def test_follow_cluster_example_resumes_from_its_cursor(
     make_agent: Callable[..., AgentPublisher], tmp_path: Path
 ) -> None:

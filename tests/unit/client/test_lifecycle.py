@@ -305,6 +305,7 @@ def test_client_thread_does_not_busy_loop_after_a_wake_up(
     assert not spins.wait(0.2)
 
 
+@pytest.mark.slow
 def test_a_burst_is_buffered_while_a_callback_is_slow(listen: Listen, publisher: Publisher) -> None:
     """Far more than ZeroMQ's default of 1,000 messages, and more than TCP's buffers hold."""
     release = threading.Event()

@@ -74,6 +74,7 @@ def ids(items: Items) -> list[object]:
     return [item.id if isinstance(item, Event) else item for item in items]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [4, 10, 30])
 @pytest.mark.parametrize("limit", [0, 11], ids=["whole replays", "interrupted replays"])
 def test_moving_back_and_forth_delivers_each_later_event_once(
@@ -166,6 +167,7 @@ def test_thread_cursor_stays_before_an_event_whose_callback_has_failed(
     assert ids(resume(agent, auditor.cursor)[0]) == sources[1:]
 
 
+@pytest.mark.slow
 def test_a_slow_program_is_not_stale_but_a_stopped_agent_is(
     agents: list[AgentPublisher], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -77,6 +77,7 @@ def test_ctrl_c_stops_the_snippet_cleanly(publisher: Publisher, snippet: Program
     assert ends_in_good_order(publisher, snippet) in (0, -signal.SIGINT)
 
 
+@pytest.mark.slow
 def test_ctrl_c_stops_the_snippet_while_its_main_thread_runs(publisher: Publisher) -> None:
     """One Ctrl-C is enough, although Python interrupts only the main thread."""
     with running_snippet(publisher, "threading.Event().wait()\n") as program:
@@ -90,6 +91,7 @@ raise KeyError
 """
 
 
+@pytest.mark.slow
 def test_an_exception_in_the_main_thread_does_not_stop_the_listener(publisher: Publisher) -> None:
     with running_snippet(publisher, DIES) as program:
         assert program.next_line() == "the main thread dies\n"

@@ -52,6 +52,7 @@ def test_stream_gives_the_state_and_then_every_change_in_order(make_agent: MakeS
     run(scenario())
 
 
+@pytest.mark.slow
 def test_no_event_is_lost_while_the_event_loop_is_blocked(make_agent: MakeSite) -> None:
     agent = make_agent()
 
@@ -70,6 +71,7 @@ def test_no_event_is_lost_while_the_event_loop_is_blocked(make_agent: MakeSite) 
     run(scenario())
 
 
+@pytest.mark.slow
 def test_the_cluster_view_is_updated_without_iterating(make_agent: MakeSite) -> None:
     agent = make_agent()
 
@@ -182,6 +184,7 @@ def test_connect_waits_for_a_publisher_and_can_be_cancelled(make_agent: MakeSite
     run(scenario())
 
 
+@pytest.mark.slow
 def test_a_lost_snapshot_is_requested_again_until_it_arrives(publisher: Publisher) -> None:
     async def scenario() -> None:
         answer = asyncio.create_task(asyncio.to_thread(answer_second_snapshot, publisher))

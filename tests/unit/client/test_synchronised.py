@@ -131,6 +131,7 @@ def test_removed_processes_and_applications_leave_the_cluster_view(
     assert not listener.cluster.applications
 
 
+@pytest.mark.slow
 def test_events_that_no_agent_received_are_reported_as_missed(
     make_agent: MakeSite, listen: Listen
 ) -> None:
@@ -233,6 +234,7 @@ def test_a_client_resumes_from_a_cursor_saved_in_a_callback(
     assert isinstance(final, str)
 
 
+@pytest.mark.slow
 def test_a_lost_snapshot_is_requested_again_until_it_arrives(
     publisher: Publisher, listen: Listen
 ) -> None:

@@ -91,6 +91,7 @@ def test_an_entry_round_trips_through_str(entry: AddressEntry) -> None:
     )
 
 
+@pytest.mark.slow
 @given(st.text())
 def test_any_address_list_text_parses_to_entries_or_reported_errors(text: str) -> None:
     entries, problems = parse_address_list(text, read_port)

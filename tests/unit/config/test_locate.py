@@ -84,6 +84,7 @@ def test_locate_agrees_with_configparser(lines: list[str]) -> None:
             assert locate(text, section, option) == found
 
 
+@pytest.mark.slow
 @given(st.text(), st.text(), st.text())
 def test_locate_returns_none_or_a_valid_line_number_for_any_text(
     text: str, section: str, option: str

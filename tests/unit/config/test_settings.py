@@ -306,6 +306,7 @@ NAMES = st.sampled_from([option.name for option in OPTIONS]) | st.text()
 VALUES = st.text() | st.sampled_from(["1", "65002", "true", "alpha", "<a>b:1,c", "/x", "info"])
 
 
+@pytest.mark.slow
 @given(
     st.dictionaries(NAMES, VALUES),
     st.dictionaries(NAMES, st.text(min_size=1), max_size=2),

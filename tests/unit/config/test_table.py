@@ -169,6 +169,7 @@ def test_an_invalid_value_is_rejected_with_the_reason(name: str, text: str, prob
         BY_NAME[name].kind.read(text)
 
 
+@pytest.mark.slow
 @given(st.sampled_from(OPTIONS), st.text())
 def test_any_text_is_parsed_or_rejected_with_a_reason(option: Option, text: str) -> None:
     reason = ""

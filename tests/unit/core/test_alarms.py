@@ -16,6 +16,7 @@ from tests.support.core.health import CASES, CHECKED, OPTIONAL, REQUIRED, WEB
 from tests.support.core.readiness import checked
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_every_host_raises_the_health_status_and_a_stop_clears_it(name: str) -> None:
     case = CASES[name]

@@ -46,6 +46,7 @@ def ready_service() -> Watched:
     return alarms
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_supervisor", [True, False])
 def test_crashed_service_is_down_until_it_is_ready_again(by_supervisor: bool) -> None:
     alarms = ready_service()
@@ -89,6 +90,7 @@ def test_service_is_down_until_it_is_ready_after_a_quick_reboot_of_its_host() ->
     assert alarms.states() == ["DOWN"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["restart", "reload"])
 def test_crash_from_which_a_service_has_recovered_raises_no_later_alarm(action: str) -> None:
     alarms = ready_service()
@@ -154,6 +156,7 @@ def test_agent_that_starts_without_a_quorum_raises_the_alarm() -> None:
     assert alarms.states() == ["DOWN"]
 
 
+@pytest.mark.slow
 def test_restart_does_not_revive_the_crash_loop_of_a_former_host() -> None:
     alarms = watched(replace(MOVING, start_sequence=2), db=replace(CHECKED, addresses=("alpha",)))
     cluster = alarms.cluster
@@ -205,6 +208,7 @@ def test_spread_pool_has_a_major_failure_only_once_none_of_its_workers_is_ready(
     assert published(shop)[-1].major_failure
 
 
+@pytest.mark.slow
 def test_return_to_a_former_host_does_not_revive_its_crash_loop() -> None:
     alarms = watched(MOVING)
     cluster = alarms.cluster

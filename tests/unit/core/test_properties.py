@@ -40,6 +40,8 @@ from tests.support.core import reference_model
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.taps import PATIENT, Tap, as_received, bodies, started
 
+pytestmark = pytest.mark.slow
+
 S = ProcessState
 ADDRESSES = ("alpha", "beta", "gamma")
 KEYS = [(group, name) for group in ("shop", "office") for name in ("a", "b", "c")]

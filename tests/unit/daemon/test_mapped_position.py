@@ -102,6 +102,7 @@ def test_the_position_survives_a_kill_of_its_writer(path: str) -> None:
     assert seq >= 1000
 
 
+@pytest.mark.slow
 def test_position_file_is_valid_whenever_its_writer_is_suspended(path: str) -> None:
     """The file of a suspended writer is in the state that a kill would leave."""
     cursor = MappedPosition(path)

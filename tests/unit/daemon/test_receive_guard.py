@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing, contextmanager
 
+import pytest
+
 from supvisors.daemon.receive_guard import (
     InputLimit,
     ReceiveGuard,
@@ -100,6 +102,7 @@ def cpu_s_until_disconnection() -> float:
             return time.process_time() - began_s
 
 
+@pytest.mark.slow
 def test_a_flood_that_uses_only_cpu_time_is_disconnected_although_scans_are_slow() -> None:
     # The guard's timer and signal apply to the whole process.
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:

@@ -76,6 +76,7 @@ def test_crash_after_a_pause_begins_a_new_entry_only_if_the_program_had_worked(
     assert len(history.since(later_ms)) == 1, "an entry has the time of its latest crash"
 
 
+@pytest.mark.slow
 def test_crashes_of_many_programs_evict_no_other_entries(tmp_path: Path) -> None:
     harness = JournalHarness(tmp_path)
     history = SystemHistory(harness.journal)

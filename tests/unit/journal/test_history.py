@@ -212,6 +212,7 @@ def test_outages_of_a_crash_loop_do_not_fill_the_history() -> None:
     assert len(history.since(0)) == REPEATS_MAX
 
 
+@pytest.mark.slow
 def test_the_codes_that_are_logged_are_exactly_those_with_a_template() -> None:
     root = Path(supvisors.__file__).parent
     values = []

@@ -52,6 +52,7 @@ def directory(tmp_path: Path) -> Path:
     return tmp_path / "journal"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", DAMAGES)
 def test_tampered_database_is_set_aside(directory: Path, damage: str) -> None:
     with closing(sqlite3.connect(directory / "events.db")) as file, file:

@@ -62,6 +62,7 @@ def test_consecutive_pages_cover_all_events(open_journal: Open) -> None:
     assert numbers(harness.read(10)) == []
 
 
+@pytest.mark.slow
 def test_disk_usage_is_bounded_during_a_flood_of_large_events(
     open_journal: Open, tmp_path: Path
 ) -> None:
@@ -199,6 +200,7 @@ def test_corrupt_file_is_set_aside_and_a_new_journal_is_created(
     open_journal().add(3)
 
 
+@pytest.mark.slow
 def test_corrupt_page_is_detected_while_events_are_added(
     open_journal: Open, tmp_path: Path
 ) -> None:
@@ -236,6 +238,7 @@ def full(harness: JournalHarness) -> Callable[[], None]:
     return free
 
 
+@pytest.mark.slow
 def test_full_disk_loses_no_events_while_the_buffer_has_room(
     open_journal: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -262,6 +265,7 @@ def test_full_disk_loses_no_events_while_the_buffer_has_room(
     assert len(numbers(harness.read(0, count=10_000))) == 2999
 
 
+@pytest.mark.slow
 def test_events_lost_to_a_full_disk_leave_a_gap_and_a_warning(
     open_journal: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -108,6 +108,7 @@ def test_an_invalid_key_is_rejected(text: str, message: str, store: KeyStore) ->
     assert store.peers() == {}
 
 
+@pytest.mark.slow
 @given(st.text())
 def test_any_text_is_a_32_byte_key_or_is_rejected(text: str) -> None:
     try:

@@ -222,6 +222,7 @@ def test_signal_interrupts_the_poll_only_once(
     assert poll(poller, socket_map, 0.05) >= 0.045, "the pipe was drained"
 
 
+@pytest.mark.slow
 def test_more_signals_than_the_pipe_holds_are_one_wake_up(
     wakeups: Wakeups,
     poller: Any,

@@ -100,6 +100,7 @@ def publish_all(harness: PublisherHarness, peers: list[Peer]) -> None:
         peer.expect(HEARTBEAT_TOPIC)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_each_client_receives_only_its_own_subscriptions(seed: int) -> None:
     chance = random.Random(seed)

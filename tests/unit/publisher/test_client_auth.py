@@ -132,6 +132,7 @@ def test_only_a_client_with_a_registered_key_receives_events(tmp_path: Path) -> 
     asyncio.run(run())
 
 
+@pytest.mark.slow
 def test_one_key_cannot_use_up_all_connections(tmp_path: Path) -> None:
     async def run() -> None:
         greedy = pair()

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
+import pytest
+
 from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
@@ -150,6 +152,7 @@ def test_replay_without_a_journal_returns_an_empty_page() -> None:
         assert (page.meta.journal, page.meta.gone, page.records) == (None, 0, ())
 
 
+@pytest.mark.slow
 def test_replay_pages_lead_into_live_events_without_a_gap(tmp_path: Path) -> None:
     journal_harness = JournalHarness(tmp_path)
     with contextlib.closing(journal_harness), publisher_harness(journal_harness.journal) as harness:
@@ -204,6 +207,7 @@ class Joiner:
         self.last = max(seq, self.last)
 
 
+@pytest.mark.slow
 def test_200_clients_that_connect_while_events_are_published_miss_nothing() -> None:
     """What is published meanwhile comes as fast as it goes."""
     with publisher_harness() as harness:

@@ -150,6 +150,7 @@ def test_process_facts_are_included_in_the_snapshot() -> None:
     asyncio.run(run())
 
 
+@pytest.mark.slow
 def test_disconnect_for_exceeding_a_limit_produces_a_warning() -> None:
     async def run() -> None:
         port = free_port()

@@ -21,6 +21,7 @@ def harness(monkeypatch: pytest.MonkeyPatch) -> Iterator[PublisherHarness]:
         yield harness
 
 
+@pytest.mark.slow
 def test_client_that_stops_reading_is_disconnected(harness: PublisherHarness) -> None:
     good = harness.client(b"event", hwm=0)
     harness.until_wanted(b"event")

@@ -260,6 +260,7 @@ def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("supvisors.publisher.port.HANDSHAKE_MS", 600_000)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_patient")
 def test_connections_above_the_limit_are_closed_with_a_warning(
     harness: PublisherHarness, good: Socket
@@ -297,6 +298,7 @@ for _ in range(count):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.needs("root")
 def test_one_user_cannot_use_up_all_connections(harness: PublisherHarness, good: Socket) -> None:
     with connected_as_nobody(harness.port_number, 400, SUBSCRIBE):

@@ -5,6 +5,7 @@ After each random step, every client must have exactly the messages that match i
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -53,6 +54,7 @@ class Client:
         return any(header.startswith(topic) for topic in self.topics)
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(STEPS)
 def test_plain_clients_receive_exactly_their_dialect_1_topics(

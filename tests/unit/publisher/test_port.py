@@ -103,6 +103,7 @@ def test_port_listens_only_on_loopback(harness: PublisherHarness) -> None:
     assert listening(harness.port_number) == [LOOPBACK]
 
 
+@pytest.mark.slow
 def test_port_can_be_bound_again_immediately_after_close() -> None:
     port = free_port()
     for _ in range(10):
@@ -138,6 +139,7 @@ def test_other_bind_errors_are_raised_as_os_error(harness: PublisherHarness) -> 
 # --- difficult subscribers -----------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_subscriber_that_does_not_read_does_not_block_others(harness: PublisherHarness) -> None:
     frozen = harness.client(b"event", hwm=1)
     other = harness.client(b"supvisors")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -97,6 +98,7 @@ class Model:
                 assert pipe.receives(name) == pipe.should_receive(name)
 
 
+@pytest.mark.slow
 @settings(max_examples=500)
 @given(STEPS)
 def test_registrations_match_the_model_after_any_sequence_of_steps(

@@ -41,6 +41,7 @@ def reference_lookup(written: list[tuple[bool, str]], name: str) -> tuple[bool, 
     return None
 
 
+@pytest.mark.slow
 @given(programs, names)
 def test_rule_lookup_matches_the_reference_implementation(
     written: list[tuple[bool, str]], name: str
@@ -50,6 +51,7 @@ def test_rule_lookup_matches_the_reference_implementation(
     assert rules_of(written).process("shop", name) == ProcessRule(expected_loading=loading)
 
 
+@pytest.mark.slow
 @given(programs, st.randoms(use_true_random=False), names)
 def test_element_order_affects_neither_lookup_nor_digest(
     written: list[tuple[bool, str]], chance: object, name: str

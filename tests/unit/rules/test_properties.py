@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -55,16 +56,19 @@ def test_arbitrary_bytes_give_rules_or_a_config_error(data: bytes) -> None:
     check(data)
 
 
+@pytest.mark.slow
 @given(st.text())
 def test_arbitrary_root_content_gives_rules_or_a_config_error(text: str) -> None:
     check(f"<root>{text}</root>".encode("utf-8", "surrogatepass"))
 
 
+@pytest.mark.slow
 @given(files)
 def test_a_generated_file_gives_rules_or_a_config_error(text: str) -> None:
     check(text.encode())
 
 
+@pytest.mark.slow
 @given(files, st.integers(0), st.binary(max_size=4))
 def test_a_corrupted_file_gives_rules_or_a_config_error(text: str, at: int, damage: bytes) -> None:
     data = text.encode()
@@ -72,6 +76,7 @@ def test_a_corrupted_file_gives_rules_or_a_config_error(text: str, at: int, dama
     check(data[:at] + damage + data[at + 1 :])
 
 
+@pytest.mark.slow
 @given(files)
 def test_the_schema_accepts_every_file_that_the_parser_accepts(text: str) -> None:
     """This ensures that users never see the schema validator's less helpful messages."""

@@ -57,6 +57,7 @@ def test_a_missing_credential_is_temporary_and_an_invalid_one_is_not(tmp_path: P
     assert [fault.is_temporary for fault in nats_problems(settings, lambda _: ("", 1))] == [False]
 
 
+@pytest.mark.slow
 def test_missing_nats_package_gives_an_installation_hint() -> None:
     program = (
         "import sys; sys.modules['nats'] = None\n"

@@ -180,6 +180,7 @@ def test_save_fails_on_a_read_only_disk_and_keeps_the_previous_content(full_disk
     assert state.load() == FENCES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", ["fsync", "replace"])
 def test_kill_during_a_save_keeps_the_previous_content(step: str, tmp_path: Path) -> None:
     state = StateFile(str(tmp_path), KIND)

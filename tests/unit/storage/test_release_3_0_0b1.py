@@ -77,7 +77,7 @@ def test_assignment_table_keeps_its_runs(tmp_path: Path) -> None:
     assert runs == {
         "shop:migrate": ("alpha", Phase.COMPLETED),
         "shop:db": ("alpha", Phase.RUNNING),
-        "shop:report": ("alpha", Phase.STOPPED_BY_COMMAND),
+        "shop:report": ("alpha", Phase.RUNNING),  # without a quorum, its stop was not committed
         "shop:mailer": ("alpha", Phase.STOPPED_BY_COMMAND),
         "shop:cache": ("alpha", Phase.STOPPED_BY_COMMAND),
     }

@@ -37,6 +37,7 @@ def test_private_file_holds_the_snapshot_and_the_batches(tmp_path: Path) -> None
     assert (tmp_path / FILE_NAME).stat().st_mode & 0o077 == 0
 
 
+@pytest.mark.slow
 def test_interrupted_append_is_ignored_but_truncation_is_damage(tmp_path: Path) -> None:
     first, both = written(tmp_path)
     for length in range(len(first), len(both)):

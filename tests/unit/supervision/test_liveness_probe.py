@@ -296,6 +296,7 @@ def test_idle_connections_do_not_evict_a_peer_during_its_challenge(harness: Prob
     assert harness.ask(peer)["boot"] == BOOT
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.binary(max_size=300), max_size=5))
 def test_random_bytes_do_not_break_the_port(chunks: list[bytes]) -> None:
@@ -353,6 +354,7 @@ def test_longest_idle_peer_is_evicted_at_the_peer_limit(harness: ProbeHarness) -
     assert [harness.is_disconnected(peer) for peer in peers] == [True] + [False] * PEERS_MAX
 
 
+@pytest.mark.slow
 def test_peer_that_does_not_read_is_disconnected(harness: ProbeHarness) -> None:
     harness.open()
     harness.agent_state = ("refused", "x" * WHY_CHARACTERS_MAX)

@@ -61,6 +61,7 @@ ATTACKS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_reload_cannot_be_tricked_into_changing_the_owner_of_a_file_of_root(
     run: str, vault: Path, attack: str
@@ -73,6 +74,7 @@ def test_reload_cannot_be_tricked_into_changing_the_owner_of_a_file_of_root(
         assert owners(vault) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_cleanup_cannot_be_tricked_into_removing_a_file_of_root(
     run: str, vault: Path, attack: str

@@ -39,6 +39,7 @@ def test_printable_makes_any_text_printable_and_keeps_its_length(text: str) -> N
     assert printable(printable(text)) == printable(text)
 
 
+@pytest.mark.slow
 @given(st.recursive(ANY_TEXT, lambda value: st.lists(value) | st.dictionaries(ANY_TEXT, value)))
 def test_json_text_is_printable_and_preserves_any_value(value: object) -> None:
     assert json.loads(json_text(value)) == value

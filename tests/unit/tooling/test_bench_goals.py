@@ -48,6 +48,7 @@ def test_the_summary_lists_only_missed_goals_with_value_and_limit(
     assert {"latency,", "7.25;", "5"} <= set(miss.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("limit_bytes", "status"), [(10_000, 0), (1, 1)])
 def test_bench_fails_only_if_a_goal_is_missed(
     monkeypatch: pytest.MonkeyPatch,

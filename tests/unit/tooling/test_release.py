@@ -39,6 +39,7 @@ def test_dpkg_sorts_versions_as_pip_does() -> None:
         subprocess.run(["dpkg", "--compare-versions", older, "lt", newer], check=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("tag", "status"), [(f"v{__version__}", 0), ("v0.1", 1)])
 def test_workflow_accepts_only_the_tag_of_the_current_version(tag: str, status: int) -> None:
     (step,) = (each for each in JOBS["build"]["steps"] if "tag" in each.get("name", ""))

@@ -69,6 +69,7 @@ def test_a_corrupted_message_gives_a_body_or_a_wire_error(
     gives_a_body_or_a_wire_error([header, raw[:start] + patch + raw[start + length :]])
 
 
+@pytest.mark.slow
 @given(
     st.sampled_from(HEADER_FRAMES),
     st.recursive(

@@ -61,6 +61,7 @@ def test_every_encoded_body_matches_its_schema(body: Body) -> None:
     assert schema_accepts(f"{header.decode()}.json", json.loads(raw))
 
 
+@pytest.mark.slow
 @given(bent())
 def test_codec_and_json_schema_accept_the_same_messages(
     message: tuple[str, dict[str, Any]],

@@ -5,6 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import Any, Final
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -100,6 +101,7 @@ def test_without_a_journal_events_lost_in_a_restart_cause_a_gap(
     assert gaps or not missing
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(
     st.integers(0, 99),

@@ -110,6 +110,7 @@ def test_local_process_failure_updates_the_last_known_application_status() -> No
     assert send(mirror, crash, SHOP_STOPPED) == [crash, failed]
 
 
+@pytest.mark.slow
 def test_partial_state_from_a_starting_director_does_not_show_a_program_as_stopped(
     tmp_path: Path,
 ) -> None:

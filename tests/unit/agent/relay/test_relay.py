@@ -36,6 +36,7 @@ def event(number: int, boot: str = "b1") -> Publish:
     return Publish(body, ("far", boot, number))
 
 
+@pytest.mark.slow
 def test_switching_directors_delivers_missed_events_without_duplicates(tmp_path: Path) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         await cluster.follow("d1")
@@ -54,6 +55,7 @@ def test_switching_directors_delivers_missed_events_without_duplicates(tmp_path:
     run_scenario(scenario, tmp_path)
 
 
+@pytest.mark.slow
 def test_restarted_director_delivers_the_missed_events(tmp_path: Path) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         await cluster.follow("d1")
@@ -67,6 +69,7 @@ def test_restarted_director_delivers_the_missed_events(tmp_path: Path) -> None:
     run_scenario(scenario, tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("last", ["d1", ""])
 def test_cursor_of_another_journal_gets_the_index_of_the_director(
     tmp_path: Path, last: str
@@ -87,6 +90,7 @@ def test_cursor_of_another_journal_gets_the_index_of_the_director(
     run_scenario(scenario, tmp_path)
 
 
+@pytest.mark.slow
 def test_member_is_current_only_while_a_director_responds(tmp_path: Path) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         await cluster.follow("d1")
@@ -102,6 +106,7 @@ def test_member_is_current_only_while_a_director_responds(tmp_path: Path) -> Non
     run_scenario(scenario, tmp_path)
 
 
+@pytest.mark.slow
 def test_switching_directors_delivers_the_first_loss_of_a_host(tmp_path: Path) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         await cluster.follow("d1")
@@ -115,6 +120,7 @@ def test_switching_directors_delivers_the_first_loss_of_a_host(tmp_path: Path) -
     run_scenario(scenario, tmp_path)
 
 
+@pytest.mark.slow
 def test_switching_to_a_lagging_director_repeats_no_events(tmp_path: Path) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         await cluster.follow("d1")
@@ -128,6 +134,7 @@ def test_switching_to_a_lagging_director_repeats_no_events(tmp_path: Path) -> No
     run_scenario(scenario, tmp_path)
 
 
+@pytest.mark.slow
 def test_without_a_director_other_hosts_are_silent_and_no_event_is_lost(tmp_path: Path) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         far = AddressStatus("far", AddressState.RUNNING, 1, 1, 0)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -38,6 +39,7 @@ VOTER_LISTS = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(voters("d"), VOTER_LISTS, st.integers(0, 255))
 def test_election_over_a_sample_of_voters_gives_the_same_result_as_over_all_voters(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,7 @@ from supvisors.core.state.address import Address
 TIMES = st.integers(0, 5).map(float)
 
 
+@pytest.mark.slow
 @given(st.lists(TIMES | st.tuples(st.integers(0, 3), st.none() | TIMES)))
 def test_deadline_heap_behaves_like_a_dictionary_of_due_times(
     steps: list[float | tuple[int, float | None]],

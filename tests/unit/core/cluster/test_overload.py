@@ -43,6 +43,7 @@ def test_admitting_a_host_does_not_examine_the_other_members() -> None:
     assert examined(30) == examined(2)
 
 
+@pytest.mark.slow
 def test_hosts_that_queue_for_a_snapshot_request_are_not_examined() -> None:
     few, many = (meeting_in_nats_mode([f"h{n:03}" for n in range(size)]) for size in (100, 130))
     assert hosts_examined_in_a_second(many) == hosts_examined_in_a_second(few)

@@ -195,6 +195,7 @@ def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None
     assert any(outcome.commands for outcome in outcomes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_sampling_of_idle_slots_does_not_change_a_prediction(
     seed: int, monkeypatch: pytest.MonkeyPatch
@@ -237,6 +238,7 @@ def test_sampling_of_idle_slots_does_not_change_a_prediction(
     assert predictions() == complete
 
 
+@pytest.mark.slow
 def test_dry_run_of_a_rolling_restart_does_not_evaluate_every_slot_at_each_step() -> None:
     core = CoreWithManyPeers(20, lambda _name, step: step(), is_same=True, director_count=3).core
     rolling = Request("rolling_restart", ("app0:p0",), at_a_time=1)

@@ -71,6 +71,7 @@ def press(cluster: ExecutingCluster, label: str) -> None:
     cluster.seconds(3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_all_directors_show_the_status_and_the_offered_actions_repair_it(name: str) -> None:
     case = CASES[name]
@@ -258,6 +259,7 @@ def test_host_that_the_masters_probe_finds_dead_is_down_until_marked_as_switched
     assert (levels(found), found["problems"]) == (HEALTHY, [])
 
 
+@pytest.mark.slow
 def test_problems_and_their_processes_are_bounded() -> None:
     names = [f"shop:p{number}" for number in range(PROBLEMS_MAX + 5)]
     cluster = ManagedCluster(dict.fromkeys(names, OPTIONAL))

@@ -42,6 +42,7 @@ def test_every_explanation_is_one_sentence() -> None:
     assert [text for text, _ in texts.TEXTS.values() if ". " in text] == []
 
 
+@pytest.mark.slow
 def test_every_status_in_the_golden_cases_is_explained() -> None:
     paths = sorted(CASES.glob("*.txt"))
     assert paths

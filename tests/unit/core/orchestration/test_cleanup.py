@@ -55,6 +55,7 @@ def records(cluster: ExecutingCluster, host: str = "alpha") -> list[Key]:
     return sorted(key for key in cluster.nodes[host].core.table.stored if key[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("single", [True, False])
 @pytest.mark.parametrize("is_star", [False, True])
 def test_removed_program_is_forgotten_and_starts_like_a_new_one(
@@ -73,6 +74,7 @@ def test_removed_program_is_forgotten_and_starts_like_a_new_one(
     assert cluster.where(WEB) == ["gamma"]
 
 
+@pytest.mark.slow
 def test_director_that_receives_a_whole_table_does_not_bring_a_deleted_stop_back(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -90,6 +92,7 @@ def test_director_that_receives_a_whole_table_does_not_bring_a_deleted_stop_back
     assert cluster.where(WEB) == ["gamma"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_star", [False, True])
 def test_stop_holds_through_repeated_updates(is_star: bool) -> None:
     cluster = make_cluster(is_star=is_star)
@@ -101,6 +104,7 @@ def test_stop_holds_through_repeated_updates(is_star: bool) -> None:
     assert cluster.where(WEB) == []
 
 
+@pytest.mark.slow
 def test_stop_holds_while_a_host_that_may_have_the_program_is_off() -> None:
     cluster = make_cluster()
     stop(cluster)
@@ -113,6 +117,7 @@ def test_stop_holds_while_a_host_that_may_have_the_program_is_off() -> None:
     assert cluster.where(WEB) == []
 
 
+@pytest.mark.slow
 def test_host_that_is_often_silent_only_delays_the_deletion() -> None:
     cluster = make_cluster()
     remove(cluster)
@@ -124,6 +129,7 @@ def test_host_that_is_often_silent_only_delays_the_deletion() -> None:
     assert records(cluster) == []
 
 
+@pytest.mark.slow
 def test_stop_holds_while_the_rules_name_the_missing_application() -> None:
     cluster = make_cluster(has_patterns=False)
     stop(cluster)
@@ -133,6 +139,7 @@ def test_stop_holds_while_the_rules_name_the_missing_application() -> None:
     assert cluster.where(WEB) == []
 
 
+@pytest.mark.slow
 def test_application_stays_stopped_after_the_host_whose_loss_stopped_it_is_removed() -> None:
     strategy = RunningFailureStrategy.STOP_APPLICATION
     db = ProcessRule(start_sequence=1, addresses=("gamma",), running_failure_strategy=strategy)

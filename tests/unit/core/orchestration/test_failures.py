@@ -282,6 +282,7 @@ def test_application_restart_after_a_crash_includes_running_on_demand_programs()
     assert (started[0], sorted(started[1:])) == ("shop:web", ["shop:probe", "shop:tool"])
 
 
+@pytest.mark.slow
 def test_failover_waits_for_a_running_init_job() -> None:
     """Regression test: a manual start, an update of the init job, then a power failure."""
     restarts = RunningFailureStrategy.RESTART_PROCESS

@@ -66,6 +66,7 @@ def test_manually_started_on_demand_program_starts_when_its_host_returns() -> No
     assert cluster.execute_all() == ["start shop:web at beta"]
 
 
+@pytest.mark.slow
 def test_program_that_failed_over_and_exited_is_not_started_when_its_old_host_returns() -> None:
     rule = ProcessRule(
         start_sequence=1, addresses=("beta", "gamma"), running_failure_strategy=F.RESTART_PROCESS

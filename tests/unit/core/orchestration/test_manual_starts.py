@@ -93,6 +93,7 @@ def test_member_report_is_ignored_for_a_program_that_may_not_run_on_that_member(
     assert is_console or cluster.commands() == []
 
 
+@pytest.mark.slow
 def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failover() -> None:
     rules = {DB: ProcessRule(addresses=("alpha",), self_fence=20)}
     cluster = ExecutingCluster("alpha", "member", directors=["alpha"], is_star=True, rules=rules)
@@ -110,6 +111,7 @@ def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failove
     assert slot.stop_wait_s == 10, "the limit for a run that a new supervisord has adopted"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", [each for each in ConciliationStrategy if each.name != "USER"])
 def test_every_strategy_stops_only_the_copy_on_an_excluded_member(
     strategy: ConciliationStrategy,
@@ -121,6 +123,7 @@ def test_every_strategy_stops_only_the_copy_on_an_excluded_member(
     assert cluster.view("alpha").supvisors.state is SupvisorsState.OPERATION
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("wanted", "remaining"),
     [
@@ -144,12 +147,14 @@ def test_commands_stop_the_copy_on_an_excluded_member(
     assert cluster.where(DB) == remaining
 
 
+@pytest.mark.slow
 def test_plugin_learns_which_programs_its_host_may_not_run() -> None:
     outputs = star().nodes["member"].outputs
     *_, last = (each for each in outputs if isinstance(each, InstructPlugin))
     assert [each.namespec for each in last.instructions.programs if each.is_excluded] == [DB]
 
 
+@pytest.mark.slow
 def test_hint_does_not_advise_to_bring_back_a_removed_host() -> None:
     rules = {DB: ProcessRule(start_sequence=1, addresses=("gamma", "beta"))}
     cluster = ExecutingCluster("alpha", "beta", "gamma", rules=rules)
@@ -164,6 +169,7 @@ def test_hint_does_not_advise_to_bring_back_a_removed_host() -> None:
     assert warning.endswith(f"Hint: run 'supvisors start {DB}' to start it")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("phase", PHASES)
 def test_extreme_numbers_in_a_members_report_do_not_affect_other_programs(phase: Phase) -> None:
     cluster = star()

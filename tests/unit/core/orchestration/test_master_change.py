@@ -41,6 +41,7 @@ def lose_master(cluster: ExecutingCluster) -> None:
     assert cluster.view("gamma").master == "beta"
 
 
+@pytest.mark.slow
 def test_a_running_init_job_is_waited_for() -> None:
     cluster = loading()
     lose_master(cluster)

@@ -40,6 +40,7 @@ def test_application_moves_if_only_its_address_still_works() -> None:
     assert shop.where("shop:web") == shop.where("shop:ip") == ("gamma",)
 
 
+@pytest.mark.slow
 def test_application_is_down_and_keeps_trying_all_hosts_while_no_service_works() -> None:
     shop = Shop("web ip").started()
     shop.breaks("web")
@@ -58,6 +59,7 @@ def test_failing_address_moves_its_application() -> None:
     assert shop.why("shop:ip").rule.required
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", ["redis", "worker"])
 def test_required_program_tries_each_host_once_with_doubling_pauses_between_passes(
     other: str,
@@ -133,6 +135,7 @@ def test_last_working_service_moves_although_a_side_program_is_stopped() -> None
     assert shop.where("shop:web") == ("delta",)
 
 
+@pytest.mark.slow
 def test_failures_that_alternate_between_a_job_and_a_service_are_paced() -> None:
     job = '<program name="load"><wait_exit>true</wait_exit></program>'
     shop = Shop("load web", job + sequenced(web=2))
@@ -190,6 +193,7 @@ def test_failover_does_not_cut_the_back_off_of_a_crashing_side_program_short() -
     assert shop.where("shop:worker") == ("gamma",)
 
 
+@pytest.mark.slow
 def test_side_program_that_fails_on_all_standbys_causes_only_one_pass() -> None:
     shop = Shop("web worker").started()
     shop.breaks("worker", "gamma", "delta")

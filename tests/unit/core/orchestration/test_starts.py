@@ -46,6 +46,7 @@ def test_applications_start_in_the_order_of_their_start_sequence() -> None:
     assert cluster.execute_all() == ["start base:db at alpha", "start shop:web at alpha"]
 
 
+@pytest.mark.slow
 def test_later_programs_wait_until_the_init_job_has_exited() -> None:
     rules = {"shop:loader": ProcessRule(start_sequence=1, wait_exit=True), **ranks(web=2)}
     cluster = ManagedCluster(rules)

@@ -21,6 +21,7 @@ def make_cluster(host_count: int, rule: ProcessRule) -> tuple[ManagedCluster, li
     return cluster, list(big)
 
 
+@pytest.mark.slow
 def test_pending_commands_are_limited_and_every_process_is_started() -> None:
     cluster, big = make_cluster(len(PEERS), ProcessRule(start_sequence=1))
     cluster.ask_master("start_application", "big")
@@ -39,6 +40,7 @@ def test_unresponsive_hosts_do_not_delay_stops_on_other_hosts(host_count: int) -
     assert cluster.execute_all() == ["stop shop:w1 at alpha", "stop shop:w2 at alpha"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host_count", [1, len(PEERS)])
 def test_failovers_do_not_wait_behind_a_mass_start(host_count: int) -> None:
     hosts = PEERS[:host_count]

@@ -18,6 +18,7 @@ def set_of(indexes: set[int]) -> AddressSet:
     return AddressSet.of(Address(f"n{index}", index) for index in indexes)
 
 
+@pytest.mark.slow
 @given(INDEXES, INDEXES)
 def test_operators_behave_like_those_of_builtin_sets(left: set[int], right: set[int]) -> None:
     one = set_of(left)

@@ -145,6 +145,7 @@ def test_a_member_does_not_autostart_a_new_group_that_a_pattern_manages() -> Non
     assert runs.autostart("supvisors_http:supvisors_http") is None
 
 
+@pytest.mark.slow
 def test_only_the_oldest_removed_programs_are_forgotten_and_their_run_ids_are_not_reused() -> None:
     runs = tracker()
     names = [f"shop:p{number}" for number in range(PROGRAMS_MAX + 1)]
