@@ -7,7 +7,9 @@ pure packages, the standard library.
 from __future__ import annotations
 
 import ast
+import functools
 import sys
+from collections import deque
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
@@ -168,16 +170,30 @@ def row_of(module: str) -> str:
     return max((name for name in ALLOWED if _within(module, name)), key=len, default="")
 
 
+@functools.cache
+def import_statements(source: str) -> list[ast.Import | ast.ImportFrom]:
+    """Return all import statements of a module, including those in functions."""
+    found = []
+    pending = deque[ast.AST]([ast.parse(source)])
+    while pending:
+        node = pending.popleft()
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            found.append(node)
+        # Expressions make up most of the tree, and cannot contain a statement.
+        pending += (each for each in ast.iter_child_nodes(node) if not isinstance(each, ast.expr))
+    return found
+
+
 def imports(source: str, modules: Collection[str]) -> Iterator[tuple[int, str]]:
     """Yield the line number and dotted name of every import, including those in functions.
 
     Args:
         modules: the names of all our modules, to distinguish a submodule from an attribute.
     """
-    for node in ast.walk(ast.parse(source)):
+    for node in import_statements(source):
         if isinstance(node, ast.Import):
             yield from ((node.lineno, alias.name) for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
+        else:
             base = "." * node.level + (node.module or "")
             for alias in node.names:
                 full = f"{base}.{alias.name}"

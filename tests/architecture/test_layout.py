@@ -6,6 +6,7 @@ import ast
 
 import pytest
 
+from tests.architecture.imports import import_statements
 from tests.support.tree import ROOT, texts
 
 #: Of all folders in `tests/`, these files may import only `tests/support/`.
@@ -15,10 +16,10 @@ SUPPORT_ONLY = ("bench/", "tools/", "tests/support/")
 def forbidden_test_imports(path: str, source: str) -> list[str]:
     """Return the names from `tests/` that a file imports but must not, even inside functions."""
     names = []
-    for node in ast.walk(ast.parse(source)):
+    for node in import_statements(source):
         if isinstance(node, ast.Import):
             names += [alias.name.split(".") for alias in node.names]
-        elif isinstance(node, ast.ImportFrom):
+        else:
             package = path.split("/")[: -node.level] if node.level else []
             module = node.module.split(".") if node.module else []
             names += [[*package, *module, alias.name] for alias in node.names]

@@ -29,6 +29,7 @@ def names_both(host: Host, original: Host) -> bool:
     return any(f"{original.ip}," in line and CLONE_IP in line for line in warnings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "host", "has_disk", "is_subscribed"),
     [
@@ -64,6 +65,7 @@ def test_a_clone_is_rejected_while_the_agent_is_down_and_the_directors_restart(
     assert host == "delta" or names_both(cluster.original, cluster.original)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("topology", [NATS, pytest.param(MESH, marks=LONG)])
 def test_rebooting_host_does_not_lose_its_name_to_a_cloned_machine(topology: Topology) -> None:
     cluster = CloneWorld(topology, "delta" if topology is NATS else "gamma")
@@ -78,6 +80,7 @@ def test_rebooting_host_does_not_lose_its_name_to_a_cloned_machine(topology: Top
     assert not runs_db(clone.host)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "host"),
     [(NATS, "delta"), pytest.param(MESH, "alpha", marks=LONG), (STAR, "gamma")],
@@ -136,6 +139,7 @@ def test_another_machine_does_not_take_the_name_of_a_silent_nats_member() -> Non
     assert runs_db(cluster.original)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "host"),
     [(NATS, "delta"), (MESH, "alpha"), pytest.param(NATS, "alpha", marks=LONG)],

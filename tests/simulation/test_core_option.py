@@ -56,6 +56,7 @@ def test_startup_does_not_wait_for_consoles() -> None:
     cluster.wait(cluster.running, timeout_s=4.0)
 
 
+@pytest.mark.slow
 def test_startup_waits_for_every_host_of_the_core() -> None:
     cluster = CoreOptionWorld()
     cluster.start(*CONSOLES, *SERVERS[:2])
@@ -77,6 +78,7 @@ def test_consoles_neither_become_master_nor_count_towards_the_quorum() -> None:
     assert cluster.masters() == {None}  # with three of five hosts
 
 
+@pytest.mark.slow
 def test_a_console_that_is_switched_on_later_can_issue_commands() -> None:
     cluster = CoreOptionWorld()
     cluster.start(*SERVERS)
@@ -89,6 +91,7 @@ def test_a_console_that_is_switched_on_later_can_issue_commands() -> None:
     cluster.wait(lambda: cluster.running() and not cluster.operators.unanswered())
 
 
+@pytest.mark.slow
 def test_a_cold_start_does_not_wait_for_the_console_on_which_a_program_last_ran() -> None:
     cluster = CoreOptionWorld(addresses=(CONSOLES[0], *SERVERS))
     cluster.start(*CONSOLES, *SERVERS)

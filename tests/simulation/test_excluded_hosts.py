@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from supvisors.core.protocol.inputs import MasterRequest, SetFence
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import HostRecord
 from tests.support.sim.clone_world import DIRECTORS, NATS, CloneWorld, agent_of, runs_db
+
+pytestmark = pytest.mark.slow
 
 
 def master_of(cluster: CloneWorld, name: str) -> str | None:

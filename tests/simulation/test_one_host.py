@@ -285,6 +285,7 @@ def test_restart_and_stop_leave_the_other_copies_alone(
         assert cluster.pids(name).keys() - others.keys() == {host}
 
 
+@pytest.mark.slow
 def test_a_repeated_stop_of_a_duplicate_spares_the_other_copy(cluster: HostCommandWorld) -> None:
     before = cluster.pids(DB)
     cluster.duplicate(DB, "gamma")
@@ -344,6 +345,7 @@ def test_a_start_on_one_host_leaves_the_other_replicas_stopped(cluster: HostComm
     assert (cluster.where(WEB), cluster.where(DB)) == (["beta"], ["gamma"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", HOSTS)
 def test_keep_stops_the_copies_on_all_other_hosts(cluster: HostCommandWorld, host: str) -> None:
     cluster.duplicate(DB, "beta", "gamma")
@@ -359,6 +361,7 @@ def test_keep_stops_the_copies_on_all_other_hosts(cluster: HostCommandWorld, hos
     assert cluster.agent("beta").view.conflicts == ("shop:pinned",)
 
 
+@pytest.mark.slow
 def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: HostCommandWorld) -> None:
     cluster.duplicate(DB, "gamma")
     before = cluster.pids(DB)["alpha"]
@@ -371,6 +374,7 @@ def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: HostComm
     assert cluster.pids(DB) == {"alpha": before}
 
 
+@pytest.mark.slow
 def test_a_moved_program_keeps_its_failover(cluster: HostCommandWorld) -> None:
     assert cluster.do("move_process", DB, "gamma", True) == ""
     moved = cluster.pids(DB)
@@ -398,6 +402,7 @@ def _move_until_stopping(cluster: HostCommandWorld) -> int:
     return request
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill_agent", "lose_power"])
 def test_the_next_master_finishes_a_move(cluster: HostCommandWorld, fault: str) -> None:
     request = _move_until_stopping(cluster)

@@ -16,6 +16,8 @@ from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
 from tests.support.sim.workload import Program
 
+pytestmark = pytest.mark.slow
+
 FALSE_STATUS: Final = "invariant/a-published-status-was-true-recently"
 
 #: `huge` fits on no host, and so blocks `last`.
@@ -109,7 +111,6 @@ CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_every_published_status_is_true(name: str) -> None:
     scenario, _ = CASES[name]
@@ -117,13 +118,11 @@ def test_every_published_status_is_true(name: str) -> None:
     assert not outcome.failures, outcome
 
 
-@pytest.mark.slow
 def test_stop_of_an_optional_program_publishes_no_false_status() -> None:
     scenario = replace(SHOP, commands=((40.0, "alpha", Action.STOP, "shop:tool"),))
     assert not run_world(scenario.world()).failures
 
 
-@pytest.mark.slow
 def test_new_agent_shows_a_program_as_fatal_while_an_earlier_one_restarts() -> None:
     scenario = replace(
         SHOP,
@@ -135,7 +134,6 @@ def test_new_agent_shows_a_program_as_fatal_while_an_earlier_one_restarts() -> N
     assert not outcome.failures, outcome
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "faults",
     [
@@ -190,21 +188,18 @@ def test_program_stays_fatal_while_an_earlier_replica_starts_on_an_undrained_hos
     assert shown["huge"] is ProcessState.FATAL
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_simulator_rejects_a_core_that_publishes_a_false_status(name: str) -> None:
     scenario, mutant = CASES[name]
     assert FALSE_STATUS in run_world(scenario.world(mutant)).failures
 
 
-@pytest.mark.slow
 def test_simulator_rejects_a_core_that_withholds_its_statuses() -> None:
     scenario, _ = CASES["a follower restarts"]
     failures = run_world(scenario.world(NeverConfirms)).failures
     assert "invariant/statuses-are-published-in-time" in failures
 
 
-@pytest.mark.slow
 def test_outdated_loss_record_of_a_follower_does_not_replace_newer_states() -> None:
     """Delta is cut off while omega is lost for the first time, and misses omega's return."""
     on_omega = ProcessRule(start_sequence=1, addresses=("omega",))

@@ -42,6 +42,7 @@ def test_program_is_fenced_before_it_moves(topology: Topology, host: str, kind: 
     assert second[0] != host
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "host"),
     [
@@ -67,6 +68,7 @@ def test_failover_counts_from_the_last_contact_and_ignores_stopwaitsecs(
     assert world.history.runs[1].start_s < 30.5 + SELF_FENCE_S[topology] * 4 / 3 + 0.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("topology", [MESH, *(pytest.param(t, marks=LONG) for t in (STAR, NATS))])
 @pytest.mark.parametrize("host", ["alpha", "gamma"])
 def test_auto_survives_a_killed_agent_and_a_short_outage(topology: Topology, host: str) -> None:

@@ -162,6 +162,7 @@ def test_deleted_stream_is_restored_by_the_master(stream: RealStream) -> None:
     assert has(cluster.master, FIRST), "one director is enough"
 
 
+@pytest.mark.slow
 def test_nats_master_commits_again_after_every_copy_of_the_table_is_lost() -> None:
     cluster = TableWorld(stream=Stream())
     cluster.commit(FIRST)
@@ -211,6 +212,7 @@ def test_long_stream_is_replaced_by_a_snapshot(
 # --- disks and voters ----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_master_that_briefly_lost_its_quorum_commits_again() -> None:
     cluster = TableWorld()
     master = cluster.master
@@ -241,6 +243,7 @@ def test_full_disks_stop_commits_only_on_a_majority() -> None:
     assert master.core.table.problem is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_noticed", [False, True])
 def test_voter_that_lost_its_disk_counts_only_after_it_has_the_table(is_noticed: bool) -> None:
     cluster = TableWorld()
@@ -259,6 +262,7 @@ def test_voter_that_lost_its_disk_counts_only_after_it_has_the_table(is_noticed:
     assert has(cluster.master, FIRST)
 
 
+@pytest.mark.slow
 def test_cluster_continues_with_the_last_surviving_table_once_all_directors_respond() -> None:
     cluster = TableWorld()
     cluster.commit(FIRST)
@@ -309,6 +313,7 @@ def test_last_running_host_has_no_master_until_an_operator_recovers() -> None:
     assert cluster.master.view.voters == ("gamma",)
 
 
+@pytest.mark.slow
 def test_voters_that_an_older_version_reduced_to_one_grow_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -346,6 +351,7 @@ def test_cluster_shutdown_leaves_the_voters_unchanged() -> None:
     cluster.commit(FIRST)
 
 
+@pytest.mark.slow
 def test_recovery_restores_service_and_outranks_a_lost_host_that_returns() -> None:
     cluster = TableWorld(5)
     cluster.hosts["omega"].disk.is_full = True

@@ -221,6 +221,7 @@ def test_modified_or_truncated_invitation_is_rejected() -> None:
                 read_invitation(other)
 
 
+@pytest.mark.slow
 def test_joining_host_receives_several_rules_files_as_one(tmp_path: Path) -> None:
     (tmp_path / "a.xml").write_text('<root><alias name="all">alpha, gamma, gpu</alias></root>')
     (tmp_path / "b.xml").write_text(
@@ -255,6 +256,7 @@ def test_join_fails_while_the_rules_file_hangs(
     run_scenario(director, scenario)
 
 
+@pytest.mark.slow
 def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Path) -> None:
     (tmp_path / "rules.xml").write_text("<root/>")
     shared = {"quorum": "2", "auto_fence": "true", "starting_strategy": "LESS_LOADED"}

@@ -14,6 +14,8 @@ from supvisors import wire
 from tests.support.client.harness import BODIES, Publisher
 from tests.support.client.program import HEED_CTRL_C, Program, running
 
+pytestmark = pytest.mark.slow
+
 #: Specification of the event interface, section "Python Client". Only `port` is ours to give.
 SNIPPET = """\
 from supvisors.client.subscriber import *
@@ -77,7 +79,6 @@ def test_ctrl_c_stops_the_snippet_cleanly(publisher: Publisher, snippet: Program
     assert ends_in_good_order(publisher, snippet) in (0, -signal.SIGINT)
 
 
-@pytest.mark.slow
 def test_ctrl_c_stops_the_snippet_while_its_main_thread_runs(publisher: Publisher) -> None:
     """One Ctrl-C is enough, although Python interrupts only the main thread."""
     with running_snippet(publisher, "threading.Event().wait()\n") as program:
@@ -91,7 +92,6 @@ raise KeyError
 """
 
 
-@pytest.mark.slow
 def test_an_exception_in_the_main_thread_does_not_stop_the_listener(publisher: Publisher) -> None:
     with running_snippet(publisher, DIES) as program:
         assert program.next_line() == "the main thread dies\n"

@@ -67,6 +67,7 @@ LINES = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(LINES, max_size=12))
 def test_locate_agrees_with_configparser(lines: list[str]) -> None:
     """Each value is its own line number, which shows where the parser read it."""

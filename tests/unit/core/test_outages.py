@@ -198,6 +198,7 @@ def test_replacing_the_workers_of_a_pool_in_turn_is_no_major_failure(
     assert not any(each.major_failure for each in published(shop))
 
 
+@pytest.mark.slow
 def test_spread_pool_has_a_major_failure_only_once_none_of_its_workers_is_ready() -> None:
     shop = Shop(f"{POOL} web", REQUIRED_POOL, failover="spread").started()
     for name in POOL.split():

@@ -52,6 +52,7 @@ def test_a_line_has_the_message_and_key_value_pairs(
     assert line("tap lost", facts) == expected
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from(["name", "why"]), ANY_TEXT), max_size=4))
 @example([("name", "caf\udce9 \x85"), ("why", "")])
 def test_any_values_give_one_printable_line_that_can_be_parsed_back(

@@ -50,6 +50,7 @@ formulas = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(formulas)
 def test_operators_have_the_precedence_of_python(text: str) -> None:
     assert value_of(text) is eval(text.replace("'db'", "True").replace("'web_2'", "False"))

@@ -56,6 +56,7 @@ def test_any_text_gives_a_pattern_or_a_pattern_error(text: str) -> None:
         assert str(error)  # noqa: PT017
 
 
+@pytest.mark.slow
 def test_the_slowest_patterns_are_fast_on_names_of_any_length() -> None:
     began_s = time.process_time()
     for text in (r"\w*\d", r"\w*\w*\d", r"\w*\w*\w*\d"):

@@ -65,6 +65,7 @@ def test_failed_append_is_rolled_back(database: Database) -> None:
     assert database.incarnations() == {"alpha": [("b1", 101)]}
 
 
+@pytest.mark.slow
 @given(st.integers(0, 3 * CHUNK_ROWS))
 def test_chunks_cover_all_rows_and_have_power_of_two_lengths(count: int) -> None:
     rows = [row(seq) for seq in range(count)]

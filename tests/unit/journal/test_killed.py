@@ -44,6 +44,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
+@pytest.mark.slow
 def test_positions_recorded_by_skip_to_survive_a_kill_of_the_journal_process(
     tmp_path: Path,
 ) -> None:

@@ -142,6 +142,7 @@ def test_positions_recorded_by_skip_to_survive_reopening_the_journal(tmp_path: P
     harness.close()
 
 
+@pytest.mark.slow
 def test_page_has_fewer_events_when_they_are_large(tmp_path: Path) -> None:
     harness = JournalHarness(tmp_path)
     memory = Memory(harness)

@@ -64,6 +64,7 @@ spool.append(b"third")
 """
 
 
+@pytest.mark.slow
 @pytest.mark.needs("unlimited-file-size")
 def test_partial_write_on_a_full_disk_does_not_corrupt_other_records(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", FULL, str(tmp_path)], check=True)

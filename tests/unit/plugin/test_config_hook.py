@@ -375,6 +375,7 @@ print(json.dumps([PATHS.tap, group.process_configs[0].environment]))
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "is_used"), [("short", True), ("100% %(here)s", True), ("x" * 80, False)]
 )
@@ -398,6 +399,7 @@ def test_socket_is_in_tmpdir_unless_the_path_would_be_too_long(
     assert len(os.fsencode(path)) <= 107
 
 
+@pytest.mark.slow
 @pytest.mark.needs("root")
 @pytest.mark.parametrize(("user", "parent"), [("root", "/run"), ("nobody", "/tmp")])
 def test_sockets_are_in_run_if_supervisord_stays_root(

@@ -8,9 +8,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 import supervisor
 
 import supvisors
+
+pytestmark = pytest.mark.slow
 
 #: Loads both plugins with only the standard library and the folder in argv[1] on the path.
 PROBE = """

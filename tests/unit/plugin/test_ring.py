@@ -74,6 +74,7 @@ def test_ring_keeps_the_newest_records_up_to_its_capacity(capacity: int, count: 
     assert seqs(ring, ring.last + 1) == []
 
 
+@pytest.mark.slow
 @given(sizes=st.lists(st.integers(0, 300), min_size=1, max_size=20), max_bytes=st.integers(1, 2000))
 def test_read_stops_after_the_record_that_reaches_the_byte_limit(
     sizes: list[int], max_bytes: int

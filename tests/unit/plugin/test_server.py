@@ -156,6 +156,7 @@ def test_a_blocked_reader_does_not_make_the_loop_spin(tap: Tap) -> None:
     assert time.monotonic() - began >= 0.09
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     capacity=st.integers(1, 30),
@@ -224,6 +225,7 @@ def test_lines_received_together_with_the_opening_line_are_handled(tap: Tap) -> 
     assert [line for _, line in tap.received] == [{"n": 1}, {"n": 2}]
 
 
+@pytest.mark.slow
 def test_line_larger_than_the_socket_buffer_is_sent_completely(tap: Tap) -> None:
     peer = tap.commands()
     text = "x" * (6 * 1024 * 1024)

@@ -116,6 +116,7 @@ def test_damaged_file_is_renamed_and_reported(content: bytes, tmp_path: Path) ->
     assert state.load() == FENCES
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_load_or_raise_a_one_line_state_error(
     tmp_path_factory: pytest.TempPathFactory, content: bytes

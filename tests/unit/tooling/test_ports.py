@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.ports import BLOCK, free_port
 from tests.support.tree import ROOT
 
@@ -31,6 +33,7 @@ def test_different_processes_get_different_ports() -> None:
     assert len(given) == len(set(given)) == 3 * COUNT
 
 
+@pytest.mark.slow
 def test_ranges_of_consecutive_ports_do_not_overlap() -> None:
     firsts = [free_port(in_a_row=8) for _ in range(BLOCK)]
     assert len({first + offset for first in firsts for offset in range(8)}) == 8 * BLOCK

@@ -25,6 +25,7 @@ from tests.support.wire.vectors import VALID, Case
 HEADER_FRAMES = [header.encode() for header in wire.HEADERS]
 
 
+@pytest.mark.slow
 @given(bodies())
 def test_decode_gives_back_what_was_encoded(body: Body) -> None:
     assert wire.decode(wire.encode(body)) == body

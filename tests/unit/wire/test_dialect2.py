@@ -198,6 +198,7 @@ def matches_schema(case: Case) -> bool:
     return True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=str)
 def test_the_schema_agrees_with_each_vector(case: Case) -> None:
     """A schema cannot detect errors in the message as a whole, so those vectors are skipped."""
@@ -258,6 +259,7 @@ PIECES: Final = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(TOPICS_AND_NOISE, st.lists(PIECES, max_size=4))
 def test_arbitrary_frames_give_a_message_or_a_wire_error(
     topic: bytes, rest: Sequence[bytes]
@@ -269,6 +271,7 @@ def test_arbitrary_frames_give_a_message_or_a_wire_error(
     assert decode(encoded(message)) == message
 
 
+@pytest.mark.slow
 @given(bodies())
 def test_every_body_round_trips_in_a_live_message(body: Body) -> None:
     source = ("a", "b", 1) if isinstance(body, ProcessEvent) else None

@@ -248,6 +248,7 @@ def is_passed(content: Json, machine: type[synchroniser.Synchroniser]) -> bool:
     return True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=str)
 def test_each_bug_injected_into_the_synchroniser_fails_at_least_one_transcript(
     mutant: Mutant, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

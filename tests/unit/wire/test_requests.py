@@ -39,12 +39,14 @@ REQUESTS: Final[st.SearchStrategy[Any]] = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(REQUESTS)
 def test_a_request_is_parsed_from_its_topic(request: Request) -> None:
     assert parse(request.topic) == request
     assert len(request.topic) <= TOPIC_BYTES_MAX
 
 
+@pytest.mark.slow
 @given(REQUESTS, st.data())
 def test_a_parsed_request_reproduces_its_topic_exactly(request: Request, data: Any) -> None:
     """A request must have only one spelling, because its response is matched by topic."""

@@ -55,6 +55,7 @@ def test_vectors_flagged_beyond_schema_are_not_caught_by_the_schema(case: Case) 
         assert schema_accepts(case.schema, json.loads(case.frames[1]))
 
 
+@pytest.mark.slow
 @given(bodies())
 def test_every_encoded_body_matches_its_schema(body: Body) -> None:
     header, raw = wire.encode(body)

@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 
 from tests.support.wire.hostile import Noise, Source, World
 
+pytestmark = pytest.mark.slow
+
 CHANGE: Final = st.tuples(st.just("change"), st.integers(0, 3), st.integers(0, 2))
 USUAL: Final = st.one_of(
     CHANGE,
@@ -101,7 +103,6 @@ def test_without_a_journal_events_lost_in_a_restart_cause_a_gap(
     assert gaps or not missing
 
 
-@pytest.mark.slow
 @settings(max_examples=200)
 @given(
     st.integers(0, 99),

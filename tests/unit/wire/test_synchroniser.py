@@ -52,6 +52,7 @@ def test_the_synchroniser_produces_the_outputs_of_each_transcript(
                 assert found[key] == step[key], step["comment"]
 
 
+@pytest.mark.slow
 @each
 def test_each_transcript_matches_the_schema_and_has_comments(path: Path) -> None:
     schema = load_json(SCHEMAS / "transcript.json")

@@ -15,6 +15,7 @@ SOURCES = st.tuples(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(SOURCES))
 def test_an_event_is_new_if_its_number_is_the_highest_of_its_incarnation(
     sources: list[tuple[str, str, int]],
@@ -27,6 +28,7 @@ def test_an_event_is_new_if_its_number_is_the_highest_of_its_incarnation(
         taken.add((address, boot, seq))
 
 
+@pytest.mark.slow
 @given(st.lists(SOURCES), SOURCES)
 def test_missing_returns_the_numbers_between_the_watermark_and_the_event(
     sources: list[tuple[str, str, int]], event: tuple[str, str, int]
@@ -40,6 +42,7 @@ def test_missing_returns_the_numbers_between_the_watermark_and_the_event(
     assert high.missing(event) == ((lacking[0], lacking[-1]) if lacking else None)
 
 
+@pytest.mark.slow
 @given(st.lists(SOURCES), st.lists(SOURCES))
 def test_watermarks_round_trip_through_a_cursor(
     before: list[tuple[str, str, int]], after: list[tuple[str, str, int]]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -164,6 +165,7 @@ ABSENCES = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(
     st.lists(ABSENCES, unique_by=lambda r: (r.address, r.stamp, r.by)),
     st.randoms(use_true_random=False),

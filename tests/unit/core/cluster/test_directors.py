@@ -148,6 +148,7 @@ def test_only_directors_relay_the_state_of_an_unreachable_host(
     assert {fetch.via for fetch in of(FetchStream, cluster.outputs) if fetch.via} == through
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("directors", "state"), [((), "SILENT"), (("gamma",), "RUNNING")])
 def test_reports_from_members_alone_do_not_keep_an_unreachable_host_alive(
     directors: tuple[str, ...], state: str

@@ -140,6 +140,7 @@ def test_candidate_wins_only_with_the_votes_of_all_peers(
     assert wins(voter(me), [voter(p) for p in peers]) == won
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(st.none() | st.tuples(st.integers(1, 4), st.integers(0, 3)), st.booleans()),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -39,6 +40,7 @@ def test_unfence_overrides_older_fences_that_arrive_late() -> None:
     assert not fences.is_fenced("beta")
 
 
+@pytest.mark.slow
 @given(fence_lists, fence_lists)
 def test_fence_records_converge_in_any_merge_order(one: list[Fence], other: list[Fence]) -> None:
     first = Fences()

@@ -107,6 +107,7 @@ def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_
     assert published(cluster.seconds(1), "beta")[-1] == "SILENT"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("others", "believed_s"), [((), ONE_AGAINST_ONE_S), (("delta",), ONE_AGAINST_TWO_S)]
 )
@@ -128,6 +129,7 @@ def test_single_peer_can_keep_an_unreachable_host_alive_only_for_a_limited_time(
     ]
 
 
+@pytest.mark.slow
 def test_unreachable_host_stays_alive_as_long_as_two_peers_can_reach_it() -> None:
     cluster = stage("beta", "gamma", "delta")
     silent(cluster, "beta")

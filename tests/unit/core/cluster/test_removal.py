@@ -99,6 +99,7 @@ def test_master_stays_when_a_host_with_an_old_roster_reports_it_as_removed() -> 
     assert cluster.agree(*DIRECTORS) == "d1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_star", [False, True])
 def test_a_fence_survives_remove_and_add(is_star: bool) -> None:
     cluster = star("desk") if is_star else LinkedCluster(*DIRECTORS, "desk")
@@ -139,6 +140,7 @@ def test_director_never_admits_a_console_that_was_removed_or_fenced_while_it_was
     assert cluster.nodes["d3"].core.standing("desk") is standing
 
 
+@pytest.mark.slow
 def test_dead_members_are_removed_in_one_change_or_not_at_all() -> None:
     cluster = star("m1", "m2", "alive", "fenced")
     cluster.handle_input(

@@ -122,6 +122,7 @@ def test_member_rejects_commands_with_an_old_fencing_token(topology: Topology) -
     assert of(SendHeartbeat, stage.outputs)[-1].heartbeat.followed_epoch == 4
 
 
+@pytest.mark.slow
 @both
 def test_heartbeats_to_and_from_members_do_not_grow_with_the_cluster(topology: Topology) -> None:
     def sizes(count: int) -> tuple[int, int]:

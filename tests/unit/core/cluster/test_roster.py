@@ -177,6 +177,7 @@ def test_only_directors_can_change_the_roster_and_no_director_can_be_removed() -
     assert list(cluster.states("alpha")) == list(THREE)
 
 
+@pytest.mark.slow
 def test_lost_host_can_be_removed() -> None:
     cluster = LinkedCluster(*THREE)
     run_web(cluster, "gamma")
@@ -195,6 +196,7 @@ def test_lost_host_can_be_removed() -> None:
     assert cluster.view("gamma").master is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_restarted", [False, True])
 def test_a_host_that_was_down_learns_of_the_changes(is_restarted: bool) -> None:
     cluster = LinkedCluster(*THREE, "delta")
@@ -210,6 +212,7 @@ def test_a_host_that_was_down_learns_of_the_changes(is_restarted: bool) -> None:
     assert cluster.nodes["gamma"].roster == cluster.nodes["alpha"].roster
 
 
+@pytest.mark.slow
 def test_new_master_continues_to_manage_the_roster() -> None:
     cluster = LinkedCluster(*THREE)
     cluster.join("alpha", "delta")

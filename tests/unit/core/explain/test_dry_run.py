@@ -81,6 +81,7 @@ def random_rules(chance: random.Random) -> dict[str, ProcessRule]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed",
     [
@@ -161,6 +162,7 @@ def test_host_loss_dry_run_has_one_note_for_programs_with_the_same_self_fence() 
     assert note.startswith(f"{slot.namespec}, shop:worker: a failover would take")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None:
     chance = random.Random(seed)

@@ -158,6 +158,7 @@ def test_copy_on_a_drained_host_is_not_offered_to_be_kept() -> None:
     assert labels(agreed(cluster)) == ["Keep the copy on gamma"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", ["beta", "gamma"])
 def test_either_copy_can_be_kept_while_a_requirement_is_down(kept: str) -> None:
     web = replace(REQUIRED, requires=(":db",))

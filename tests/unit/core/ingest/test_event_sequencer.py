@@ -220,6 +220,7 @@ def test_events_that_only_a_lost_host_has_are_published_when_it_returns() -> Non
     assert numbers(answer(cluster, 1, 2)) == [1, 2]
 
 
+@pytest.mark.slow
 def test_gap_is_reported_if_a_lost_host_does_not_return_in_time() -> None:
     cluster = stage("beta", "gamma")
     lose(cluster)

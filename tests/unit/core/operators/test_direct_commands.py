@@ -159,6 +159,7 @@ def test_start_with_wait_succeeds_or_fails_with_the_final_process_state(
     assert bool(response.text) == bool(fault)
 
 
+@pytest.mark.slow
 def test_direct_command_with_wait_times_out() -> None:
     cluster = TwoHosts()
     cluster.stopped_by_both(wait=True)

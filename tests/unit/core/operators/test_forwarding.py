@@ -81,6 +81,7 @@ def test_waiting_request_fails_when_there_is_no_master_for_too_long() -> None:
     assert_mentions(response.text, "no master", " 60 s")
 
 
+@pytest.mark.slow
 def test_forwarded_request_times_out() -> None:
     cluster = follower()
     call_id = ask_master(cluster)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from supvisors.core.protocol.inputs import Input, StreamRecordReceived
 from supvisors.core.protocol.outputs import Output, Publish
 from supvisors.domain.model import ApplicationStatus, ProcessRule, ProcessState
@@ -64,6 +66,7 @@ def test_application_does_not_flap_if_the_table_overtakes_the_events_of_its_stop
     assert cluster.take_statuses() == ["STOPPING", "STOPPED"]
 
 
+@pytest.mark.slow
 def test_application_does_not_flap_if_the_table_overtakes_the_events_of_its_start() -> None:
     cluster = running()
     cluster.request("alpha", "stop_application", "shop")

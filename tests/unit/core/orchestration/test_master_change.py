@@ -67,6 +67,7 @@ def test_an_init_job_that_was_lost_with_the_master_runs_again_first() -> None:
     assert cluster.commands() == [f"start {LOAD} at beta"]
 
 
+@pytest.mark.slow
 def test_completed_init_job_is_not_rerun_after_a_host_reboot_and_a_master_change() -> None:
     cluster = loading({**RULES, WEB: replace(RULES[WEB], addresses=("beta",))})
     cluster.report_states(LOAD, "gamma", S.EXITED)
@@ -78,6 +79,7 @@ def test_completed_init_job_is_not_rerun_after_a_host_reboot_and_a_master_change
     assert cluster.commands() == []
 
 
+@pytest.mark.slow
 def test_a_restart_continues_and_its_operator_gets_the_result() -> None:
     cluster = running()
     cluster.request("gamma", "restart_application", "shop")
@@ -105,6 +107,7 @@ def test_stopped_or_crashed_program_stays_down_after_a_master_change(how: str) -
     assert (cluster.commands(), cluster.where(WEB)) == ([], [])
 
 
+@pytest.mark.slow
 def test_stop_issued_without_a_master_still_applies_under_the_next_master() -> None:
     cluster = running()
     cluster.nodes["alpha"].is_up = False
@@ -116,6 +119,7 @@ def test_stop_issued_without_a_master_still_applies_under_the_next_master() -> N
     assert "the master has not confirmed it" in response.text
 
 
+@pytest.mark.slow
 def test_the_restart_limit_outlives_the_master() -> None:
     strategy = RunningFailureStrategy.RESTART_PROCESS
     rule = replace(RULES[WEB], running_failure_strategy=strategy, restart_limit=2)

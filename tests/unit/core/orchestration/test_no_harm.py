@@ -73,6 +73,7 @@ def test_required_program_tries_each_host_once_with_doubling_pauses_between_pass
     assert shop.health is HealthLevel.DOWN
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reset", ["health", "update", "start"])
 def test_health_an_update_or_a_start_clears_the_hosts_tried(reset: str) -> None:
     shop = Shop("web redis", REQUIRED_WEB).started()
@@ -90,6 +91,7 @@ def test_health_an_update_or_a_start_clears_the_hosts_tried(reset: str) -> None:
     assert shop.where("shop:web") == ("gamma",)
 
 
+@pytest.mark.slow
 def test_application_returns_to_the_host_on_which_it_last_worked() -> None:
     shop = Shop("web redis", REQUIRED_WEB).started()
     shop.breaks("web", "beta")
@@ -179,6 +181,7 @@ def test_program_that_was_failing_before_a_failover_does_not_prolong_it() -> Non
     assert shop.path("web") == ["beta", "gamma"]
 
 
+@pytest.mark.slow
 def test_failover_does_not_cut_the_back_off_of_a_crashing_side_program_short() -> None:
     shop = Shop("web worker").started()
     while len(shop.path("worker")) < 8:
@@ -297,6 +300,7 @@ def test_drain_stops_no_more_spread_programs_than_fit_elsewhere() -> None:
     assert sorted(shop.where("shop:web") + shop.where("shop:worker")) == ["beta", "gamma"]
 
 
+@pytest.mark.slow
 def test_failed_init_job_blocks_the_later_programs_after_an_operators_move() -> None:
     job = '<program name="load"><wait_exit>true</wait_exit></program>'
     shop = Shop("load web", job + sequenced(web=2))
@@ -325,6 +329,7 @@ def test_worker_stops_before_a_web_server_that_requires_the_store() -> None:
         shop.execute_first()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("meanwhile", "home"),
     [("nothing", "gamma"), ("loss", "gamma"), ("health", "beta"), ("stop", "beta")],

@@ -138,6 +138,7 @@ def test_follower_does_not_show_a_start_for_free_room_before_it_has_the_assignme
     assert published_states(cluster, "beta") == {ApplicationState.STOPPED}
 
 
+@pytest.mark.slow
 def test_missing_replica_is_a_failure_while_the_other_replica_is_a_retry() -> None:
     rule = replace(
         REPLICATED,
@@ -155,6 +156,7 @@ def test_missing_replica_is_a_failure_while_the_other_replica_is_a_retry() -> No
     assert cluster.view("alpha").applications[0].minor_failure
 
 
+@pytest.mark.slow
 def test_starting_failure_strategy_stop_does_not_end_the_retries_after_crashes() -> None:
     rule = replace(
         ON_GAMMA,

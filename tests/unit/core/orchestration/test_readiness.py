@@ -152,6 +152,7 @@ def test_dry_run_assumes_that_a_pending_check_passes() -> None:
     assert outcome.problems == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_crashing", [True, False])
 def test_missing_replica_is_a_failure_if_the_other_replica_never_becomes_ready(
     is_crashing: bool,

@@ -48,6 +48,7 @@ def shut_down(cluster: ManagedCluster, host: str, *running: str) -> None:
         cluster.report_states(namespec, host, S.STOPPING, S.STOPPED)
 
 
+@pytest.mark.slow
 def test_service_that_never_starts_has_one_lasting_warning() -> None:
     cluster = never_starting()
     warnings, states, starts = set(), set(), 0

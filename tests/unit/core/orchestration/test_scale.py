@@ -57,6 +57,7 @@ def running(cluster: ManagedCluster) -> list[str]:
     return [name for name in NAMES if cluster.core.why(name) and cluster.where(name)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("formula", ["", "all('w.*')"])
 @pytest.mark.parametrize("single", [True, False])
 def test_scaling_never_publishes_a_failure(single: bool, formula: str) -> None:
@@ -116,6 +117,7 @@ def test_the_count_applies_to_processes_that_one_host_adds_later() -> None:
     assert running(cluster) == NAMES[:5]
 
 
+@pytest.mark.slow
 def test_the_count_follows_a_change_of_numprocs_start() -> None:
     cluster = shop()
     for first in (1, 0):
@@ -128,6 +130,7 @@ def test_the_count_follows_a_change_of_numprocs_start() -> None:
         assert running(cluster) == NAMES[first : first + 2]
 
 
+@pytest.mark.slow
 def test_a_backup_restores_the_count_unless_it_was_changed_since() -> None:
     lost = shop()
     lost.seconds(5)

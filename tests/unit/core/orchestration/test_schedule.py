@@ -38,6 +38,7 @@ def level(cluster: ManagedCluster) -> HealthLevel:
     return assess_health(cluster.core.view()).applications["shop"]
 
 
+@pytest.mark.slow
 def test_a_failed_run_degrades_until_a_run_succeeds(cluster: ManagedCluster) -> None:
     for _ in range(4):
         assert cluster.run_for(55) == [START]
@@ -100,6 +101,7 @@ def succeed(cluster: ManagedCluster, action: RequestAction, name: str) -> list[s
     return commands
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expected", [True, False])
 def test_an_unrelated_command_does_not_end_the_schedule(
     cluster: ManagedCluster, expected: bool

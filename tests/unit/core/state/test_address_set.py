@@ -37,6 +37,7 @@ def test_operators_behave_like_those_of_builtin_sets(left: set[int], right: set[
     assert EVERY_ADDRESS & one == one
 
 
+@pytest.mark.slow
 @given(INDEXES, st.integers(0, 5))
 def test_with_member_adds_or_removes_one_address(members: set[int], index: int) -> None:
     address = Address("host", index)
@@ -46,6 +47,7 @@ def test_with_member_adds_or_removes_one_address(members: set[int], index: int) 
     assert (address in addresses) == (index in members)
 
 
+@pytest.mark.slow
 @given(INDEXES, st.integers(0, 5))
 def test_first_returns_the_lowest_indexes(members: set[int], count: int) -> None:
     assert list(set_of(members).first(count).indexes()) == sorted(members)[:count]
