@@ -30,6 +30,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -158,7 +159,8 @@ def test_run_files_of_the_plugin_keep_stops_and_ended_runs(tmp_path: Path) -> No
     state_dir = copy_of("single", tmp_path)
     shutil.copy(FILES / "plugin/local_stops.json", state_dir)
     files = RunFiles(Guard())
-    files.open(SimpleNamespace(pidhistory={}), state_dir, os.geteuid())
+    options: Any = SimpleNamespace(pidhistory={})
+    files.open(options, state_dir, os.geteuid())
 
     assert files.local_stops() == {"shop:db"}
     stopped = {each.namespec for each in files.instructions().programs if each.stopped_at}
