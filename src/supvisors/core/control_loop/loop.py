@@ -47,7 +47,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
-from supvisors.core.reconciler.requires import PASSES_MAX
+from supvisors.core.reconciler.requires import ITERATIONS_MAX
 from supvisors.core.reconciler.runs import is_same_run
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
@@ -379,7 +379,7 @@ class ControlLoop:
         for key in changed:
             if key not in self._groups[application_of(key[1])].dirty:
                 self._update_standing(key, self.get(key))
-        for _ in range(PASSES_MAX):
+        for _ in range(ITERATIONS_MAX):
             names = {name for _, name in self._queue} & requirements.index.applications
             if not sum(map(self._preview, sorted(names))):
                 return

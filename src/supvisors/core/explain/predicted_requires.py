@@ -13,7 +13,7 @@ from supvisors.core.reconciler.model import (
     Slot,
 )
 from supvisors.core.reconciler.requires import (
-    PASSES_MAX,
+    ITERATIONS_MAX,
     Requirements,
     Standing,
     process_standing,
@@ -57,7 +57,7 @@ def resolve(
         unmet += (each for each in slot.unmet if application_of(each.entry) not in managed)
         return replace(completed, unmet=tuple(unmet))
 
-    for _ in range(PASSES_MAX if requirements.dependents else 0):
+    for _ in range(ITERATIONS_MAX if requirements.dependents else 0):
         for application in applications:
             if application.record.name in requirements.applications:
                 for outcome in reconcile(cluster, application).outcomes:

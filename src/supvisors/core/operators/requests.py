@@ -37,9 +37,9 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.placement import (
     LOADING_MAX,
     Obstacle,
+    host_for,
     local_host,
     obstacle,
-    place,
     strategy_of,
 )
 from supvisors.core.reconciler.requires import Standing, entries_of
@@ -501,7 +501,7 @@ class Requests:
         if not hosts:
             application = self._control_loop.application(application_of(name), ())
             self._check_local_host(application, anywhere, cause)
-            chosen = place(self._slots.cluster(may_act=False), application, anywhere, cause)
+            chosen = host_for(self._slots.cluster(may_act=False), application, anywhere, cause)
             if chosen is None:
                 text = f"{name}: no host that can run it is ready at the moment. Hint: try again"
                 raise RequestRejectedError("FAILED", text)

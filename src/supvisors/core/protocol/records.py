@@ -353,8 +353,8 @@ class Assignment:
         replica: the host of a replica, or '' for a single-instance program.
         others: live duplicates, and replaced runs whose hosts have not reported since their loss.
         failed_hosts: the hosts that could not start it, or on which it kept failing, in the current
-            pass over its hosts.
-        restart_attempts: how often it was restarted after a crash or a pass of failed starts.
+            cycle over its hosts.
+        restart_attempts: how often it was restarted after a crash or a cycle of failed starts.
         halted_at: the timestamp at which its failure stopped the application, otherwise 0.
         unhealthy_hosts: those that it has left as UNHEALTHY since `restart_attempts` was reset.
     """

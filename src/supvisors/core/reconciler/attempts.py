@@ -1,14 +1,18 @@
 """Plans the next start of a program that is down: why, on which host, and after which pause.
 
-A program that keeps failing goes through its hosts in *passes*. Within a pass, each host on which
+A program that keeps failing goes through its hosts in *cycles*. Within a cycle, each host on which
 it fails joins `failed_hosts`, and the next one is tried. When none is left, the list begins again.
+
+For a program of a colocated application, only the hosts of its home are open, so its cycle is over
+after the last of these. `moves.py` then chooses the next home by the application's `failed_homes`,
+whatever `failed_hosts` contains.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
+from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.failures import (
     has_failed_on_host,
     host_end_cause,
@@ -16,7 +20,7 @@ from supvisors.core.reconciler.failures import (
     is_retried,
 )
 from supvisors.core.reconciler.model import Application, Cluster, Slot
-from supvisors.core.reconciler.placement import Obstacle, obstacle, place
+from supvisors.core.reconciler.placement import Obstacle, host_for, obstacle
 from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_final
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import RunningFailureStrategy
@@ -54,15 +58,20 @@ class Attempt:
     is_retry: bool = False
     failures: int = 0
 
+    @property
+    def continues_cycle(self) -> bool:
+        """Whether it still avoids hosts that have failed, and does not begin with all of them."""
+        return bool(self.failed_hosts)
+
 
 @immutable
 class _HostChoice:
-    """The host of an attempt. `begins_pass` means that every host has failed once more."""
+    """The host of an attempt. `begins_cycle` means that no open host was left untried."""
 
     host: str | None
     failed_hosts: tuple[str, ...] = ()
     is_given_up: bool = False
-    begins_pass: bool = False
+    begins_cycle: bool = False
 
 
 def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
@@ -70,36 +79,27 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     cause = start_cause(cluster, application, slot)
     assignment = slot.assignment
     if assignment is None or _starts_afresh(slot, assignment.run):
-        return Attempt(cause, place(cluster, application, slot, cause))
+        return Attempt(cause, host_for(cluster, application, slot, cause))
 
     run = assignment.run
     record = application.record
     choice = _choose_host(cluster, application, slot, run, cause)
 
-    # Each crash counts as one attempt, and so does a whole pass of failed starts.
-    follows_failed_pass = choice.begins_pass and not has_crashed(run)
-    is_counted = follows_failed_pass or _is_counted_crash(slot, run)
+    # Each crash counts as one attempt, and so does a whole cycle of failed starts.
+    follows_failed_cycle = choice.begins_cycle and not has_crashed(run)
+    is_counted = follows_failed_cycle or _is_counted_crash(slot, run)
     attempts = assignment.restart_attempts
     if is_counted:
         attempts += 1
 
-    # While its application restarts for another reason, the later programs wait for this one,
-    # so it skips its back-off.
-    pause_s = 0.0
-    if is_counted and run.round >= record.retry_round:
-        pause_s = _back_off_s(slot, attempts)
+    back_off_s = 0.0
+    if is_counted:
+        back_off_s = _back_off_s(record, slot, run, attempts, is_after_cycle=follows_failed_cycle)
 
-    # A pass of failed starts is always followed by a pause, so that a waiting command sees the
-    # failure. A colocated application that fails in every home lengthens that pause.
-    if follows_failed_pass:
-        pause_s = max(pause_s, BACK_OFF_S[1], min(record.pause_s, BACK_OFF_S[-1]))
-
+    # A move for a failure has its own pauses, and the back-off would only prolong the outage. The
+    # attempt in the new home is still a retry.
+    has_left_home = run.round < record.round and record.cause.kind is CauseKind.HOME_FAILED
     is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
-    is_retry = pause_s > 0 or is_still_failing
-
-    # A move for a failure has its own pauses, and another one would prolong the outage.
-    if run.round < record.round and record.cause.kind is CauseKind.HOME_FAILED:
-        pause_s = 0.0
 
     return Attempt(
         cause=cause,
@@ -109,8 +109,8 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         unhealthy_hosts=assignment.unhealthy_hosts,
         is_counted=is_counted,
         is_given_up=choice.is_given_up,
-        pause_s=pause_s,
-        is_retry=is_retry,
+        pause_s=0.0 if has_left_home else back_off_s,
+        is_retry=back_off_s > 0 or is_still_failing,
         failures=_failures_on(choice.host, run, assignment.unhealthy_hosts),
     )
 
@@ -126,19 +126,19 @@ def _starts_afresh(slot: Slot, run: RunRecord) -> bool:
 def _choose_host(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord, cause: Cause
 ) -> _HostChoice:
-    """Return the next host of the current pass, or the first host of a new pass."""
+    """Return the next host of the current cycle, or the first host of a new cycle."""
     failed_hosts = hosts_to_avoid(slot, cause)
     if not failed_hosts:
-        return _HostChoice(place(cluster, application, slot, cause))
+        return _HostChoice(host_for(cluster, application, slot, cause))
 
     # A rolling restart must not spread a bad release, so its first failure tries no other host.
     is_given_up = cause.at_a_time > 0 and not run.is_retry
     if not is_given_up:
-        host = place(cluster, application, slot, cause, failed_hosts)
+        host = host_for(cluster, application, slot, cause, failed_hosts)
         if host is not None:
             return _HostChoice(host, failed_hosts)
 
-        # An untried host is about to report, so the pass is not over.
+        # An untried host is about to report, so the cycle is not over.
         for name in slot.candidates:
             if obstacle(cluster, slot, name, failed_hosts) is Obstacle.LATE:
                 return _HostChoice(None, failed_hosts)
@@ -149,14 +149,14 @@ def _choose_host(
     if not is_repeated:
         return _HostChoice(None, failed_hosts, is_given_up=is_given_up)
 
-    # The new pass begins, if possible, on another host than the one that has just failed.
-    host = place(cluster, application, slot, cause, failed_hosts[-1:])
-    host = host or place(cluster, application, slot, cause)
-    return _HostChoice(host, begins_pass=True)
+    # The new cycle begins, if possible, on another host than the one that has just failed.
+    host = host_for(cluster, application, slot, cause, failed_hosts[-1:])
+    host = host or host_for(cluster, application, slot, cause)
+    return _HostChoice(host, failed_hosts=(), begins_cycle=True)
 
 
 def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
-    """Return the hosts that have failed in the current pass, with the latest one last."""
+    """Return the hosts that have failed in the current cycle, with the latest one last."""
     assignment = slot.assignment
     if assignment is None:
         return ()
@@ -164,7 +164,7 @@ def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
     run = assignment.run
     has_failed = has_crashed(run) or run.phase in (Phase.START_FAILED, Phase.RESTART_DUE)
 
-    # The pass continues for the same cause, or while a service or job keeps failing.
+    # The cycle continues for the same cause, or while a service or job keeps failing.
     if run.cause != cause and not (has_failed and slot.rule.is_restarted):
         return ()
 
@@ -192,11 +192,24 @@ def _is_counted_crash(slot: Slot, run: RunRecord) -> bool:
     return has_crashed(run) and slot.rule.is_restarted
 
 
-def _back_off_s(slot: Slot, attempts: int) -> float:
+def _back_off_s(
+    record: ApplicationRecord, slot: Slot, run: RunRecord, attempts: int, *, is_after_cycle: bool
+) -> float:
+    """Return the pause between the end of a run and the attempt with the number `attempts`."""
+    # A cycle of failed starts is followed by at least a short pause, so that a waiting command sees
+    # the failure. A colocated application that fails in every home lengthens it.
+    shortest_s = 0.0
+    if is_after_cycle:
+        shortest_s = max(BACK_OFF_S[1], min(record.pause_s, BACK_OFF_S[-1]))
+
+    # Its application restarts for another reason, and the later programs wait for this one.
+    if run.round < record.retry_round:
+        return shortest_s
+
     strategy = slot.rule.running_failure_strategy
     if attempts > SLOW_AFTER_ATTEMPTS and strategy is RunningFailureStrategy.RESTART_APPLICATION:
         return SLOW_BACK_OFF_S
-    return BACK_OFF_S[min(attempts, len(BACK_OFF_S)) - 1]
+    return max(shortest_s, BACK_OFF_S[min(attempts, len(BACK_OFF_S)) - 1])
 
 
 def _failures_on(host: str | None, run: RunRecord, unhealthy_hosts: tuple[str, ...]) -> int:

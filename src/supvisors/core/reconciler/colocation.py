@@ -67,13 +67,13 @@ def _displaced(cluster: Cluster, application: Application, down: Sequence[Slot])
 
     # A stage is a set of programs that need their capacity at the same time. Each init job is a
     # stage of its own, because it releases its capacity before the later programs start.
-    services = [slot for slot in due if not slot.rule.wait_exit]
-    stages = [[slot for slot in services if slot.rule.required]]
+    long_running = [slot for slot in due if not slot.rule.wait_exit]
+    stages = [[slot for slot in long_running if slot.rule.required]]
     stages += [[slot] for slot in due if slot.rule.wait_exit and slot.rule.required]
     stages = [stage for stage in stages if fit(stage)]
 
     displaced = set()
-    for slot in filter(homes.is_pinned, services):
+    for slot in filter(homes.is_pinned, long_running):
         if all(fit([*stage, slot]) for stage in stages):
             stages = [[*stage, slot] for stage in stages]
         elif fit([slot]):
@@ -124,8 +124,10 @@ def _is_home_in_use(
 def _may_add_reservations(application: Application, outcomes: Sequence[SlotOutcome]) -> bool:
     """Return whether programs that have no reservation may get one now.
 
-    A reservation can take the capacity that a required program of another application needs. It
-    is then released, and must not be made again before that program has started.
+    Suppose that `web` waits for the `db` of another application, and its reservation takes the room
+    that `db` needs. `db` then fits nowhere, so `web` is blocked and releases the room. It must not
+    reserve it again before `db` has started, or the two would alternate forever. While an entry is
+    expected, reservations are therefore made only together with a new run.
     """
     slots = [outcome.slot for outcome in outcomes]
     for before, slot in zip(application.slots, slots, strict=True):

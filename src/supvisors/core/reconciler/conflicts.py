@@ -10,8 +10,8 @@ from supvisors.core.reconciler.apart import first_apart
 from supvisors.core.reconciler.draft import Draft
 from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import Reason, Slot, SlotOutcome, State
-from supvisors.core.reconciler.moves import strays_after_conflict
-from supvisors.core.reconciler.observe import works_elsewhere
+from supvisors.core.reconciler.moves import strays_after_conflict, works_elsewhere
+from supvisors.core.reconciler.observe import assigned_runs
 from supvisors.core.reconciler.runs import drain_of, is_moved_away, restart_cause
 from supvisors.domain.model import ConciliationStrategy
 from supvisors.domain.runs import HealthState, Phase
@@ -33,8 +33,8 @@ def resolve_conflicts(draft: Draft) -> None:
             continue
 
         for run in duplicates:
-            if command := _command_against(draft, outcome, run):
-                draft.request_stop(slot, [run], command)
+            if cause := _cause_to_stop_anyway(draft, outcome, run):
+                draft.request_stop(slot, [run], cause)
 
         choice = _conciliate(draft, draft.outcome_of(slot))
         first_choice = first_choice or choice
@@ -43,12 +43,14 @@ def resolve_conflicts(draft: Draft) -> None:
         _reunite(draft, slots_before, first_choice)
 
 
-def _command_against(draft: Draft, outcome: SlotOutcome, duplicate: RunRecord) -> Cause | None:
-    """Return the move, restart or drain that stops an extra copy with any strategy, or None."""
+def _cause_to_stop_anyway(draft: Draft, outcome: SlotOutcome, duplicate: RunRecord) -> Cause | None:
+    """Return why an extra copy stops whatever the conciliation strategy is, or None."""
     slot = outcome.slot
     status = outcome.status
     if is_moved_away(slot, duplicate):
         return slot.desired.move
+
+    # It is from before a restart or a round, like an old copy of an application that has moved.
     if restart := restart_cause(draft.application, slot, duplicate):
         return restart
 
@@ -126,8 +128,7 @@ def _stop_replaced_copy(draft: Draft, outcome: SlotOutcome, copies: Sequence[Run
     # started yet and would split a colocated application. Once such an application works in its
     # new home, however, it stays there.
     would_split = is_colocated and not replacement.has_started
-    has_moved = is_colocated and works_elsewhere(draft.cluster, draft.application, cause.address)
-    if (has_failed or would_split) and not has_moved:
+    if (has_failed or would_split) and not _has_moved_from(draft, cause.address):
         draft.request_stop(slot, [replacement], cause)
         return
 
@@ -135,6 +136,15 @@ def _stop_replaced_copy(draft: Draft, outcome: SlotOutcome, copies: Sequence[Run
     is_ready = is_running and replacement.has_started and not replacement.awaits_readiness
     if is_ready or has_failed or slot.completed_run:
         draft.request_stop(slot, old_copies, cause)
+
+
+def _has_moved_from(draft: Draft, host: str) -> bool:
+    """Return whether the application is colocated, and works in another place than a host's."""
+    if not draft.application.rule.is_colocated:
+        return False
+
+    assigned = assigned_runs(draft.cluster, draft.application)
+    return works_elsewhere(draft.cluster, draft.application, host, assigned)
 
 
 def _is_failing(outcome: SlotOutcome, run: RunRecord) -> bool:

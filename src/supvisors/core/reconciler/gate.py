@@ -93,13 +93,9 @@ class _Gate:
             self._served_programs = {slot.program for slot in in_service if slot.program}
 
         #: A program that must end before anything of the application starts again.
-        self._last_to_end = _last_to_end(application, outcomes)
-        #: By the cause of each restart, the first program that it is still stopping.
-        self._stopping: dict[Cause | None, SlotOutcome] = {}
-        for outcome in outcomes:
-            run = outcome.slot.run
-            if outcome.status.state is State.STOPPING and run and _starts_again(outcome):
-                self._stopping.setdefault(restart_cause(application, outcome.slot, run), outcome)
+        self._awaited_end = _awaited_end(application, outcomes)
+        #: By the cause of each round or restart command, a program that it is still stopping.
+        self._stopping = _stopping_by_restart(application, outcomes)
 
         # Each of these is the first such program in start order.
         self._in_progress: Slot | None = None
@@ -183,7 +179,7 @@ class _Gate:
 
         # That a program fits nowhere is no failure before its turn, or while its colocated
         # application has yet to leave the old home.
-        is_leaving_home = outcome.slot.home is not None and self._last_to_end is not None
+        is_leaving_home = outcome.slot.home is not None and self._awaited_end is not None
         return _is_from_beginning(outcome.status.cause) or is_leaving_home
 
     def _blocker(self, slot: Slot, cause: Cause) -> Slot | None:
@@ -194,7 +190,7 @@ class _Gate:
             # One program with CONTINUE must not prevent the failover of the others.
             failed = self._failed_job
         else:
-            # Nothing blocks a start by name, or a restart after a crash.
+            # The start order blocks neither a start by name nor a restart after a crash.
             return None
 
         if failed is not None and failed.rule.start_order < slot.rule.start_order < math.inf:
@@ -203,18 +199,22 @@ class _Gate:
 
     def _awaited_stop(self, slot: Slot, cause: Cause) -> SlotOutcome | None:
         """Return a program that is stopping for the same restart or move as this one, or None."""
+        # A round stops all programs before it starts any.
         if stopping := self._stopping.get(self._application.record.cause):
             return stopping
 
+        # So does a restart command, for the programs that it names.
         restart = slot.desired.restart
         is_restarted = slot.run is None or slot.run.generation < restart.timestamp
         if is_restarted and (stopping := self._stopping.get(restart)):
             return stopping
 
-        # A program that an operator names starts at once, unless it needs the others' next home.
+        # No restart has begun, but the last programs are about to end, as on a host that shuts
+        # down. A round will follow, which this start must not overtake. A program that an operator
+        # names starts at once, unless it needs the others' next home.
         if cause.kind is CauseKind.START and slot.home is None:
             return None
-        return self._last_to_end
+        return self._awaited_end
 
     def _awaited_start(self, slot: Slot) -> Slot | None:
         """Return an earlier program whose start is in progress, or None."""
@@ -295,17 +295,30 @@ def _starts_again(outcome: SlotOutcome) -> bool:
     return not outcome.slot.desired.is_unwanted and not is_stopped_locally
 
 
-def _last_to_end(application: Application, outcomes: Sequence[SlotOutcome]) -> SlotOutcome | None:
+def _stopping_by_restart(
+    application: Application, outcomes: Sequence[SlotOutcome]
+) -> dict[Cause, SlotOutcome]:
+    stopping: dict[Cause, SlotOutcome] = {}
+    for outcome in outcomes:
+        run = outcome.slot.run
+        if outcome.status.state is not State.STOPPING or run is None or not _starts_again(outcome):
+            continue
+        if restart := restart_cause(application, outcome.slot, run):
+            stopping.setdefault(restart, outcome)
+    return stopping
+
+
+def _awaited_end(application: Application, outcomes: Sequence[SlotOutcome]) -> SlotOutcome | None:
     """Return a live program if all of them are ending, and the application follows as a whole."""
-    first = None
+    awaited = None
     for outcome in outcomes:
         if not outcome.slot.live_runs:
             continue
         if _takes_application_along(application, outcome):
-            first = first or outcome
+            awaited = awaited or outcome
         elif not outcome.own_status.is_ending:
             return None
-    return first
+    return awaited
 
 
 def _takes_application_along(application: Application, outcome: SlotOutcome) -> bool:

@@ -265,7 +265,8 @@ class Homes:
             else:
                 others.append(slot)
 
-        # The reservations of the others follow from this choice, so they must not influence it.
+        # The others reserve capacity in the home that is chosen here. If that counted, the home
+        # would look fuller at the next call, and the choice could keep reversing itself.
         cluster = Homes(self._cluster, self._application, others)._vacated
         return Homes(cluster, self._application, main).choose(starts)
 

@@ -189,9 +189,11 @@ class Slot:
         unmet: the entries of its `requires` that are not met.
         requires_depth: higher than that of the programs of its application that it requires.
         home: the hosts to which `reconcile()` has restricted a program of a colocated application.
-            It is empty if the application fits nowhere, and None if there is no restriction.
+            These are the hosts of `ApplicationRecord.home`, or of the next home. It is empty if the
+            application fits nowhere, and None if there is no restriction.
         reserved_on: the host whose loading includes this program while it waits to start, or ''.
-        selected_host: the host that `#` or `@` selects, even if it lacks the program, or ''.
+        selected_host: the host that `#` or `@` selects, even if it lacks the program, or ''. It is
+            only displayed.
         is_only_on_excluded_hosts: a single-instance program has no candidate, but is not removed
             from the cluster, because a host that its rule does not allow has it.
         excluded_runs: the active copies on members that its rule does not allow. They are never
@@ -240,7 +242,7 @@ class Slot:
 
     @property
     def live_runs(self) -> list[RunRecord]:
-        """The program's executions that are running or about to start, including duplicates."""
+        """The program's executions that are pending, running or stopping, including duplicates."""
         if self.assignment is None:
             return []
         if not self.assignment.others:
@@ -370,7 +372,8 @@ class State(StrEnum):
     READY = "ready"
     #: It runs, and a rolling restart, a drain or a move will stop it when its turn comes.
     OUTDATED = "outdated"
-    #: It is down, is being retried, or has missed a deadline. No other program waits for it.
+    #: It is down, is being retried, or has missed a deadline. It is not in progress, so later
+    #: programs normally start, or are BLOCKED if it is required.
     FAILED = "failed"
     #: No host fits.
     UNSCHEDULABLE = "unschedulable"
@@ -393,7 +396,7 @@ IN_PROGRESS: Final = frozenset(
 UNSETTLED: Final = IN_PROGRESS | {State.OUTDATED}
 BEING_STOPPED: Final = frozenset({State.STOPPING, State.RELOCATING})
 FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
-#: The states of a program that should run but does not, and for which nothing is in progress.
+#: The states of a program that should run but does not work, and that no command waits for.
 DOWN_FOR_NOW: Final = FAILURES | {State.DISABLED}
 
 
@@ -495,7 +498,8 @@ class SlotOutcome:
 
     Attributes:
         slot: the input with its new assignment, which must be written if it differs.
-        own_status: the status that the slot would have without the other slots.
+        own_status: the status before step 4 applies the effects of the other slots. For a
+            colocated application that must leave its home, it already shows that.
     """
 
     slot: Slot

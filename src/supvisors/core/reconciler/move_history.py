@@ -98,7 +98,7 @@ def _needs_proof(cluster: Cluster, application: Application, before: Slot) -> bo
     if not rule.infers_required:
         return False
 
-    # It was the reason for the last move too, so the search for a home that suits it goes on.
+    # It is still unproven from the previous move, so the search for a home that suits it goes on.
     if before.namespec in application.record.unproven:
         return True
 

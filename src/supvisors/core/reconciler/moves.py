@@ -1,47 +1,53 @@
 """Decides every move: when a running program leaves its host, or an application leaves its home.
 
-A move interrupts healthy programs and leaves their data behind, so each needs one of these reasons.
-Other modules call the four functions below and carry out the result, but add no case of their own.
+A move leaves the programs' data behind, and often interrupts healthy ones, so it needs one of the
+following reasons. Other modules carry out these decisions, and add no reason of their own.
 
-`replacement_status()`: one running program moves.
+One running program moves (`replacement_status`):
 
 1. An operator has moved it, its host is drained, or its supervisord has died.
 2. It is a service that stays UNHEALTHY, and an untried host has become available.
 
-`Moves.next_move()`: the whole application moves, in a new round that repeats its init jobs.
+The whole application moves, in a new round that repeats its init jobs (`Moves.next_move`):
 
-3. Its slow programs have stopped for case 4 or 5.
-4. It is colocated, and a program that it needs keeps failing in the home.
-5. All its running programs must leave for case 1, or it is colocated and one of them must.
-6. The loss, shutdown or reboot of a host has ended its last process.
-7. It is colocated, and would start on another host than its completed init job.
+3. It is colocated, and a program that is needed or unproven has failed in the home.
+4. It is colocated, and one program must leave for case 1; or it is not, and all must evacuate.
+5. The loss, shutdown or reboot of a host has ended its last process.
+6. It is colocated, and would start on another host than its completed init job.
 
-`keeps_home_while_down()`: a colocated application without a running program starts elsewhere.
+A colocated application that is down gets a new choice of its home (`keeps_home_while_down`):
 
-8. Its home has become unusable or full, or a new start has not begun there yet.
+7. Its home has become unusable or full, or a new start has not begun there yet.
 
-`strays_after_conflict()`: programs of a colocated application follow the others.
+Some programs of a colocated application follow the others:
 
-9. A conciliation strategy has kept the copies of the others in another place.
+8. A conciliation strategy has kept the others' copies elsewhere (`strays_after_conflict`).
+9. They have survived on a lost host, and the others have failed over (`after_survival`).
 
-A single program that is down is not moved. It just starts again, where `attempts.py` decides.
+A program can also change its host without a move: if it is down anyway, as after a crash or during
+a restart, `attempts.py` chooses where it starts. And if an operator starts a colocated application
+elsewhere by hand, that place simply becomes its home.
 
 Terms:
 
     evacuation     A move for a drain or a dead supervisord. Unlike the others, it can be cancelled.
-    slow programs  Those that stop first and have a long `stopwaitsecs`, such as a busy worker.
-                   They stop before the round begins, while the record has `leaving`.
-    pass           One series of moves for case 4, which tries every other home once.
+    needed         A program that is required, or without which no service of the application works.
     unproven       A program that has not worked yet in the home to which it has just moved.
+    pass           One series of moves for case 3, which tries every other home once.
     fallback       The home in which the application last worked.
+    standby        A host outside the home on which a program could run.
+    slow programs  Under `failover`, those that stop first and have a `stopwaitsecs` above 10 s,
+                   such as a busy worker. In cases 3 and 4 they stop before the round begins, while
+                   the application's record has `leaving`.
 
-`move_history.py` keeps the last three up to date in the application's record.
+A move for case 3 writes its pass and the fallback into that record. `move_history.py` adds the
+unproven programs, and later forgets all three.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
@@ -65,7 +71,7 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.placement import Obstacle, local_host, obstacle, place
+from supvisors.core.reconciler.placement import Obstacle, host_for, local_host, obstacle, place_of
 from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
@@ -81,6 +87,8 @@ from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, Phase
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
+#: The causes of the rounds that follow the loss, shutdown or reboot of a host.
+_FAILOVERS: Final = (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN, CauseKind.HOST_RETURNED)
 #: The first and the longest pause between two passes that interrupt healthy programs.
 PASS_PAUSE_S: Final = 600
 PASS_PAUSE_MAX_S: Final = 86_400
@@ -115,16 +123,16 @@ def _cause_to_leave(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
 ) -> Cause | None:
     """Return the move, drain or dead supervisord for which a run must leave its host (case 1)."""
-    # A replica belongs to its host, and the other two would not start again.
+    # A replica belongs to its host. A disabled or unmanaged program would not start again.
     if slot.replica or slot.desired.is_disabled or not application.is_managed:
         return None
 
     if is_moved_away(slot, run):
         return slot.desired.move
 
-    # A program that was started by hand on a drained host may stay, but not a service that fails:
-    # a drained host counts no failures, so it would restart the service forever. An optional one
-    # must still not take a colocated application with it.
+    # A program that was started by hand on a drained host may stay, but not a service that has
+    # failed once: the count of a drained host stops at 1, so it would restart the service forever.
+    # An optional service must still not take a colocated application with it.
     is_failing_service = slot.rule.is_service and run.failures > 0
     may_take_others = slot.rule.required or not application.rule.is_colocated
     if drain := drain_of(cluster, run, even_if_manual=is_failing_service and may_take_others):
@@ -150,12 +158,12 @@ def _cause_to_leave_unhealthy(
 
     cause = Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
     tried = (run.address, *assignment.unhealthy_hosts)
-    return cause if place(cluster, application, slot, cause, tried) else None
+    return cause if host_for(cluster, application, slot, cause, tried) else None
 
 
 def _has_next_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> bool:
     """Return whether a program could start again. For `move`, only the named host will do."""
-    host = place(cluster, application, slot, cause, hosts_to_avoid(slot, cause))
+    host = host_for(cluster, application, slot, cause, hosts_to_avoid(slot, cause))
     if cause.kind is CauseKind.MOVE:
         return host == cause.address
     return host is not None
@@ -177,9 +185,10 @@ def all_fit(
     cluster: Cluster, application: Application, slots: Sequence[Slot], cause: Cause
 ) -> bool:
     """Return whether there are hosts for all of these programs at once."""
+    # The partners count where the input has them, before this call has applied the reports.
     occupancy = Occupancy(cluster, application.slots)
     for slot in slots:
-        host = place(cluster, application, occupancy.apply(slot), cause)
+        host = host_for(cluster, application, occupancy.apply(slot), cause)
         if host is None or slot.desired.is_disabled:
             return False
 
@@ -190,7 +199,7 @@ def all_fit(
     return True
 
 
-# --- the whole application (cases 3 to 7) --------------------------------------------------
+# --- the whole application (cases 3 to 6) --------------------------------------------------
 
 
 @immutable
@@ -220,17 +229,18 @@ class Moves:
         self._slots = [outcome.slot for outcome in outcomes]
         self._homes = Homes(cluster, application, self._slots)
 
-    def next_move(self, *, is_down: bool, is_restarting: bool) -> Move | None:
+    def next_move(self, *, is_interrupted: bool, is_restarting: bool) -> Move | None:
         """Return the move that begins now, or None if the application stays.
 
         Args:
-            is_down: it has no live process, and is not merely between an init job and a program.
+            is_interrupted: it has no live process, and is neither halted nor between an init job
+                and the next program.
             is_restarting: a round begins anyway, for example for RESTART_APPLICATION.
         """
         if self._cluster.ending is not None:
             return None
 
-        move = self._first_move(is_down=is_down)
+        move = self._first_move(is_interrupted=is_interrupted)
         if move is None or not is_restarting:
             return move
 
@@ -240,7 +250,7 @@ class Moves:
             return replace(move, awaits_slow_programs=False)
         return None
 
-    def _first_move(self, *, is_down: bool) -> Move | None:
+    def _first_move(self, *, is_interrupted: bool) -> Move | None:
         is_colocated = self._application.rule.is_colocated
         is_halted = any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
 
@@ -248,19 +258,19 @@ class Moves:
         if is_halted and not (is_colocated and self._homes.occupied()):
             return None
 
-        # Cases 3 and 4, and the beginning of case 5 if there are slow programs.
+        # Case 3, and case 4 while slow programs have yet to stop.
         if is_colocated and not is_halted and (move := self._move_from_home()):
             return move
 
-        # Case 6: the loss of a host has ended its last process.
-        if is_down and (cause := self._lost_host()):
+        # Case 5: the loss of a host has ended its last process.
+        if is_interrupted and (cause := self._lost_host()):
             return Move(cause, self._record)
 
-        # Case 5: its host was drained, its supervisord has died, or an operator has moved it.
+        # Case 4: its host was drained, its supervisord has died, or an operator has moved it.
         if cause := self._cause_to_leave_together():
             return Move(cause, self._record)
 
-        # Case 7: it would start on another host than its completed init job.
+        # Case 6: it would start on another host than its completed init job.
         if cause := self._job_left_behind():
             return Move(cause, self._record)
         return None
@@ -270,22 +280,22 @@ class Moves:
         if any(map(_ties_to_home, self._slots)):
             return None
 
-        # Case 3: the move was decided earlier, and goes ahead once the slow programs have ended.
+        # A move that was decided earlier goes ahead once the slow programs have ended.
         if cause := self.leaving():
             return None if self._slow_programs(cause) else Move(cause, self._record)
 
-        # Case 4: a program keeps failing.
+        # Case 3: a program keeps failing.
         for outcome, run in current_runs(self._application, self._outcomes):
             if self._has_failed_in_home(outcome, run) and (move := self._move_for(outcome, run)):
                 return move
 
-        # Case 5: during a drain, the server keeps serving while a worker finishes its job.
+        # Case 4: during a drain, the server keeps serving while a worker finishes its job.
         cause = self._cause_to_leave_together()
         if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
             return Move(cause, self._record, awaits_slow_programs=True)
         return None
 
-    # --- case 3: slow programs -------------------------------------------------------------
+    # --- slow programs ---------------------------------------------------------------------
 
     def leaving(self) -> Cause | None:
         """Return why the slow programs are stopping, or None if that move is cancelled."""
@@ -345,7 +355,7 @@ class Moves:
                 changed.append(SlotOutcome(slot, status, status))
         return changed
 
-    # --- case 4: a program keeps failing ---------------------------------------------------
+    # --- case 3: a program keeps failing ---------------------------------------------------
 
     def _has_failed_in_home(self, outcome: SlotOutcome, run: RunRecord) -> bool:
         """Return whether a program has failed in a way for which the home may be to blame."""
@@ -364,11 +374,11 @@ class Moves:
         if status.cause.at_a_time and not run.is_retry:
             return False
 
-        # It could not start, or has failed three times in a row and its back-off is over. On a
-        # node, the other hosts are tried first; `failed_hosts` is empty once they have been.
+        # It could not start, or has failed three times in a row. On a node, the home's other hosts
+        # are tried first.
         cannot_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
-        if (cannot_start or _is_due(status)) and has_failed_on_host(slot, run):
-            return not next_attempt(self._cluster, self._application, slot).failed_hosts
+        if (cannot_start or _is_past_back_off(status)) and has_failed_on_host(slot, run):
+            return not next_attempt(self._cluster, self._application, slot).continues_cycle
 
         # It has missed its readiness deadline directly after a move.
         if status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
@@ -384,30 +394,31 @@ class Moves:
     def _has_untried_standby(self, slot: Slot) -> bool:
         """Return whether a host is available on which a program's check has not failed yet."""
         tried = slot.assignment.unhealthy_hosts if slot.assignment else ()
+
+        # NOT_HOME is the obstacle of a host that has no other one.
         obstacles = (obstacle(self._cluster, slot, name, tried) for name in slot.candidates)
         return Obstacle.NOT_HOME in obstacles
 
     def _move_for(self, failed: SlotOutcome, run: RunRecord) -> Move | None:
-        """Return the move for a program that has failed in the home, or None to retry in place."""
+        """Return the move for a program that has failed in the home, or None to retry in place.
+
+        A needed program tries every other home, returns to the fallback, and after a pause begins
+        another pass. A program that is only unproven tries every other home once. Any other, such
+        as a mailer that keeps crashing, must not take the healthy shop around the hosts.
+        """
         slot = failed.slot
         is_needed = slot.rule.required or self._has_no_working_service(slot, run)
-        is_unproven = slot.namespec in self._record.unproven
-
-        # A mailer that keeps crashing must not take the healthy shop around the hosts. Only if it
-        # has worked before the last move is the new home a likely cause.
-        if not is_needed and not is_unproven:
+        if not is_needed and slot.namespec not in self._record.unproven:
             return None
 
-        # The home becomes the fallback if the application has worked there. An optional program
-        # that never did does not count against it.
         home = self._homes.place_of(run.address)
-        has_worked = not is_unproven or (not is_needed and required_programs_work(self._outcomes))
         record = replace(
             self._record,
             failed_homes=tuple(dict.fromkeys((*self._homes.failed_homes(), home))),
             failed_at=self._cluster.timestamp,
-            fallback=home if has_worked else self._record.fallback,
         )
+        if self._has_worked_in_home(slot, is_needed=is_needed):
+            record = replace(record, fallback=home)
         cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=run.address)
         move = Move(cause, record, awaits_slow_programs=bool(self._slow_programs(cause)))
 
@@ -417,7 +428,7 @@ class Moves:
 
         # It has none. Only a needed program begins another pass, and not one that is merely LATE,
         # because it may only be slow.
-        if not is_needed or not _is_due(failed.own_status):
+        if not is_needed or not _is_past_back_off(failed.own_status):
             return None
 
         pause_s = self._elapsed_pause_s()
@@ -425,6 +436,15 @@ class Moves:
             return None
         move = replace(move, record=replace(record, failed_homes=(home,), pause_s=pause_s))
         return move if self._has_next_home(move, is_needed=is_needed) else None
+
+    def _has_worked_in_home(self, failed: Slot, *, is_needed: bool) -> bool:
+        """Return whether the home that a program has failed in is good enough as a fallback."""
+        # The program has worked here before it failed.
+        if failed.namespec not in self._record.unproven:
+            return True
+
+        # It never has, but the application does its work without it.
+        return not is_needed and required_programs_work(self._outcomes)
 
     def _has_no_working_service(self, failed: Slot, run: RunRecord) -> bool:
         """Return whether no service works because of a failure, and not of an operator's stop."""
@@ -435,12 +455,16 @@ class Moves:
         if not any(map(_is_stopped, sequenced)):
             return True
 
-        # An operator has stopped the healthy services. That must not move the application for a
-        # program that has been broken all along, so only a new failure counts, and its pass.
+        # A pass that has begun continues, although an operator has stopped a service.
+        if self._homes.failed_homes():
+            return True
+
+        # Suppose that a mailer has been crashing for days, and an operator stops the web server.
+        # No service works then, but that must not move the application. A program that worked
+        # until a moment ago, and has had few restarts, does move it.
         attempts = failed.assignment.restart_attempts if failed.assignment else 0
         was_working = run.has_started or run.cause.kind is CauseKind.CRASH
-        is_new_failure = was_working and attempts < HOST_FAILURES_MAX
-        return is_new_failure or bool(self._homes.failed_homes())
+        return was_working and attempts < HOST_FAILURES_MAX
 
     def _has_next_home(self, move: Move, *, is_needed: bool) -> bool:
         """Return whether the round for a failure would take the application to a better home."""
@@ -486,7 +510,7 @@ class Moves:
         undisturbed_since_s = min(slot.changed_s for slot in disturbed)
         return pause_s if self._cluster.now_s >= undisturbed_since_s + pause_s else None
 
-    # --- case 5: drains, dead supervisords and the command `move` --------------------------
+    # --- case 4: drains, dead supervisords and the command `move` --------------------------
 
     def _cause_to_leave_together(self) -> Cause | None:
         """Return the drain, move or dead supervisord for which all running programs leave now."""
@@ -521,8 +545,10 @@ class Moves:
     def home_leaving_outcomes(self) -> list[SlotOutcome]:
         """Return new outcomes for the programs of a colocated application that must leave its home.
 
-        No program is stopped alone to take it out of the home. All running ones get the same
-        status, and keep running until `next_move()` begins the round.
+        This is the first half of case 4. Taken alone, each of these programs has NO_HOST_FITS,
+        because it is restricted to the home. They all get the application's status instead, which
+        is OUTDATED with APPLICATION_MOVES if it can leave. They keep running until `next_move()`
+        finds that status and begins the round.
         """
         status = self._status_for_leaving_home()
         if status is None:
@@ -589,9 +615,12 @@ class Moves:
         if not causes:
             return None
 
-        # Without a command, a program whose failure strategy does not move it keeps the others.
+        # A drain or a `move` takes all programs along, and as a command it is later than a dead
+        # supervisord. That alone moves only restarted programs, so one with CONTINUE keeps the
+        # whole application where it is.
         latest = max(causes)
-        if latest.kind is CauseKind.SUPERVISORD_DIED and len(causes) < len(active):
+        do_all_leave = len(causes) >= len(active)
+        if latest.kind is CauseKind.SUPERVISORD_DIED and not do_all_leave:
             return None
         return latest
 
@@ -611,7 +640,7 @@ class Moves:
         has_begun = self._record.leaving is not None
         return has_begun or all(self._cluster.host(name).accepts_starts for name in hosts)
 
-    # --- cases 6 and 7: the application is down --------------------------------------------
+    # --- cases 5 and 6: the application is down --------------------------------------------
 
     def _lost_host(self) -> Cause | None:
         """Return the cause for a failover in start order, if a host has ended a program."""
@@ -646,7 +675,7 @@ def required_programs_work(outcomes: Sequence[SlotOutcome]) -> bool:
 
 
 def _ties_to_home(slot: Slot) -> bool:
-    """Return whether a program forbids cases 3 and 4 for its application."""
+    """Return whether a program forbids case 3, and the early stop of the slow programs."""
     # An operator has stopped the database, so the host is not to blame if the server fails.
     if slot.rule.required and _is_stopped(slot):
         return True
@@ -661,11 +690,12 @@ def _is_stopped(slot: Slot) -> bool:
     return slot.run is not None and is_stopped_by_operator(slot, slot.run)
 
 
-def _is_due(status: Status) -> bool:
-    """Return whether a program that is down has no back-off left to wait for."""
-    if status.state in (State.STARTABLE, State.UNSCHEDULABLE):
+def _is_past_back_off(status: Status) -> bool:
+    """Return whether a failed program has waited for its back-off, or need not wait for it."""
+    # Its home has no room for it any more, so a retry there would not happen anyway.
+    if status.state is State.UNSCHEDULABLE:
         return True
-    return status.reason is Reason.APPLICATION_RESTARTS
+    return status.state is State.STARTABLE or status.reason is Reason.APPLICATION_RESTARTS
 
 
 def _may_work(outcome: SlotOutcome) -> bool:
@@ -697,7 +727,7 @@ def _restarts_in_place(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -
     return host.accepts_starts and host.drain is None and host.incarnation == run.incarnation
 
 
-# --- a colocated application that is down (case 8) -----------------------------------------
+# --- a colocated application that is down (case 7) -----------------------------------------
 
 
 def keeps_home_while_down(
@@ -741,7 +771,7 @@ def keeps_home_while_down(
     return not homes.choose_for_start(starts)
 
 
-# --- programs that a conflict has left behind (case 9) -------------------------------------
+# --- programs that follow the others (cases 8 and 9) ---------------------------------------
 
 
 def strays_after_conflict(
@@ -777,3 +807,41 @@ def _can_restart(cluster: Cluster, slot: Slot) -> bool:
     if slot.desired.is_disabled or slot.unmet or slot.rule.wait_exit:
         return False
     return all(cluster.is_reporting(run.address) for run in slot.live_runs)
+
+
+def after_survival(
+    cluster: Cluster, application: Application, run: RunRecord, assigned: Iterable[RunRecord]
+) -> RunRecord:
+    """Return a run that was presumed lost, and that its returning host reports as active.
+
+    The failover of its application has begun a round, which would stop the run and start the
+    program elsewhere. Normally the run joins that round instead, and stays. If it has already been
+    replaced, `conflicts.py` then chooses one of the two copies.
+
+    Args:
+        assigned: the assigned runs of the whole application, updated from the reports.
+    """
+    record = application.record
+
+    # The application has restarted for another reason, which applies to this run too.
+    if run.round < record.retry_round or record.cause.kind not in _FAILOVERS:
+        return run
+
+    # Case 9: a colocated application already works in its new home, and must not be split.
+    is_kept_together = application.rule.is_colocated and cluster.conciliation_strategy is None
+    if is_kept_together and works_elsewhere(cluster, application, run.address, assigned):
+        return run
+
+    return replace(run, round=record.round)
+
+
+def works_elsewhere(
+    cluster: Cluster, application: Application, host: str, assigned: Iterable[RunRecord]
+) -> bool:
+    """Return whether one of an application's assigned runs has started outside a host's place."""
+    place = place_of(cluster, application, host)
+    for run in assigned:
+        is_working = run.is_active and run.has_started and not run.was_late
+        if is_working and place_of(cluster, application, run.address) != place:
+            return True
+    return False

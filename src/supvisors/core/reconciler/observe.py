@@ -7,12 +7,13 @@ and the assignment lacks, such as one that `supervisorctl start` has begun. One 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
-from supvisors.core.reconciler.placement import place_of, unreported_start
+from supvisors.core.reconciler.moves import after_survival
+from supvisors.core.reconciler.placement import unreported_start
 from supvisors.core.reconciler.runs import (
     fenced_s,
     is_moved_away,
@@ -33,8 +34,6 @@ _PROGRESS: Final = {
     Phase.STOPPED_BY_UPDATE: 4,
 }
 _ENDING: Final = 3
-#: The causes of the rounds that follow the loss, shutdown or reboot of a host.
-_FAILOVERS: Final = (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN, CauseKind.HOST_RETURNED)
 
 
 def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
@@ -49,7 +48,8 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
         for record in (previous.run, *previous.others):
             updated = _update(cluster, slot, record)
             if record.is_presumed and updated.is_active:
-                updated = _after_survival(cluster, application, updated)
+                assigned = assigned_runs(cluster, application)
+                updated = after_survival(cluster, application, updated, assigned)
             known.append(updated)
 
     # Step 2: find the other runs, and decide which run is the assigned one.
@@ -78,7 +78,8 @@ def with_assignment(cluster: Cluster, slot: Slot, assignment: Assignment) -> Slo
     was_running = slot.run is not None and slot.run.phase is Phase.RUNNING
     was_stable = was_running and cluster.now_s >= slot.changed_s + STABLE_S
 
-    # A process with more failures may have been UNHEALTHY all that time.
+    # A run on a host that it had left as UNHEALTHY begins with the maximum. A count above that
+    # means that it has failed again, and may have been UNHEALTHY all that time.
     if was_stable and assignment.run.failures <= HOST_FAILURES_MAX:
         assignment = _without_failures(assignment)
     return replace(slot, assignment=assignment, changed_s=cluster.now_s)
@@ -209,38 +210,11 @@ def _end_timestamp(cluster: Cluster, record: RunRecord, reported: Run) -> int:
     return cluster.timestamp
 
 
-def _after_survival(cluster: Cluster, application: Application, run: RunRecord) -> RunRecord:
-    """Return a run that was presumed lost, and that its returning host reports as active.
-
-    The failover of its application has begun a round, which would stop the run. The run joins that
-    round instead. If it has already been replaced, `conflicts.py` chooses one of the copies.
-    """
-    record = application.record
-
-    # The application has restarted for another reason, which applies to this run too.
-    if run.round < record.retry_round or record.cause.kind not in _FAILOVERS:
-        return run
-
-    # A colocated application already works in its new home, and must not be split.
-    is_kept_together = application.rule.is_colocated and cluster.conciliation_strategy is None
-    if is_kept_together and works_elsewhere(cluster, application, run.address):
-        return run
-
-    return replace(run, round=record.round)
-
-
-def works_elsewhere(cluster: Cluster, application: Application, host: str) -> bool:
-    """Return whether a program of a colocated application has started outside a host's place."""
-    place = place_of(cluster, application, host)
+def assigned_runs(cluster: Cluster, application: Application) -> Iterator[RunRecord]:
+    """Yield the runs that were assigned before this call, each updated from its host's report."""
     for slot in application.slots:
-        if slot.run is None:
-            continue
-
-        run = _update(cluster, slot, slot.run)
-        is_working = run.is_active and run.has_started and not run.was_late
-        if is_working and place_of(cluster, application, run.address) != place:
-            return True
-    return False
+        if slot.run is not None:
+            yield _update(cluster, slot, slot.run)
 
 
 # --- step 2: the runs that the assignment lacks --------------------------------------------
@@ -321,26 +295,27 @@ def _new_record(
             generation = slot.desired.generation
 
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
-    if _is_unwanted_copy(cluster, slot, run, generation):
+    if _is_unwanted_copy(cluster, slot, run, is_ahead=run.generation > generation):
         record = replace(record, is_replaced=True)
 
     record = with_self_fence(cluster, slot, record, run.self_fence_s)
     return _update(cluster, slot, _with_report(cluster, record, run))
 
 
-def _is_unwanted_copy(cluster: Cluster, slot: Slot, run: Run, generation: int) -> bool:
+def _is_unwanted_copy(cluster: Cluster, slot: Slot, run: Run, *, is_ahead: bool) -> bool:
     """Return whether a new run beside the assigned one counts as a copy that was replaced.
 
     The master stops such a copy by default, while any other duplicate waits for an operator.
 
     Args:
-        generation: that of the run's new record, which is limited to the slot's generation.
+        is_ahead: the run has served a later command than any that this slot has.
     """
     if slot.run is None:
         return False
 
-    # An operator has started it on one host, which earlier rules allowed.
-    if generation < run.generation < cluster.rules_at:
+    # That command was for one replica, before new rules allowed only a single instance. The
+    # operator wanted both copies, so the operator chooses between them.
+    if is_ahead and run.generation < cluster.rules_at:
         return False
 
     # Its host has started it before it had the rule `failover`.
@@ -352,13 +327,14 @@ def _is_unwanted_copy(cluster: Cluster, slot: Slot, run: Run, generation: int) -
 
 
 def _is_local_duplicate(assigned: RunRecord, run: Run) -> bool:
-    """Return whether the assigned run may have been started locally while `run` was alive.
-
-    A run with the generation of a manual start was started later, as its replacement.
-    """
+    """Return whether the assigned run is the duplicate, begun locally while `run` was alive."""
     cause = assigned.cause
-    is_manual = cause.kind is CauseKind.MANUAL_START and run.generation < cause.timestamp
-    return is_manual or cause.kind is CauseKind.AUTOSTART
+    if cause.kind is CauseKind.AUTOSTART:
+        return True
+
+    # A run with a lower generation precedes the manual start. One with the same generation was
+    # started later, by a master that had lost contact with the assigned run.
+    return cause.kind is CauseKind.MANUAL_START and run.generation < cause.timestamp
 
 
 def with_self_fence(cluster: Cluster, slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
@@ -413,7 +389,8 @@ def _successors(
     assigned, *duplicates = known
 
     # An operator stopped the program on a disconnected host before the master replaced it, so the
-    # stop holds. With a lower generation, the ended replacement would displace that run again.
+    # stop holds. The stopped run gets the latest generation. Otherwise the replacement, which its
+    # host keeps reporting after its end, could look like a later run and displace it again.
     stopped = [run for run in duplicates if _was_stopped_before_failover(slot, previous, run)]
     if stopped:
         return [replace(run, generation=slot.desired.generation) for run in stopped]
@@ -496,6 +473,8 @@ def _was_stopped_before_failover(slot: Slot, previous: Assignment, run: RunRecor
     if not has_just_returned or not is_stopped_by_operator(slot, run):
         return False
 
+    # For example, the master replaced it 5 s after their last contact, and the stop came at 60 s.
+    # Either time is 0 if it is unknown, and then the stop holds.
     reported = slot.reported(run)
     was_stopped_later = reported is not None and 0 < old.replaced_after_ms < reported.silent_ms
     return not was_stopped_later

@@ -58,12 +58,18 @@ class Obstacle(StrEnum):
 def obstacle(
     cluster: Cluster, slot: Slot, name: str, failed_hosts: Collection[str] = ()
 ) -> Obstacle | None:
-    """Return why a program cannot start on one of its candidate hosts, or None if it can."""
+    """Return why a program cannot start on one of its candidate hosts, or None if it can.
+
+    The first obstacle that applies is returned. NOT_HOME and LATE come last, so that a caller can
+    conclude from either that the host would fit otherwise.
+    """
     host = cluster.host(name)
     if not host.accepts_starts and host.state is not HostState.LATE:
         return Obstacle.UNAVAILABLE
     if name in failed_hosts:
         return Obstacle.FAILED
+
+    # A drain leaves a program running if it fits nowhere else, but nothing new starts on that host.
     if host.drain is not None and not _stays_when_drained(cluster, slot):
         return Obstacle.DRAINED
     if slot.occupants and slot.partner_on(cluster.node(name)):
@@ -217,7 +223,7 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
     return min(names, key=lambda name: rank(cluster.host(name)), default=None)
 
 
-def place(
+def host_for(
     cluster: Cluster,
     application: Application,
     slot: Slot,

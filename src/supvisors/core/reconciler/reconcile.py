@@ -39,14 +39,14 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     Return the updated records, the commands to send, and the status of each program or replica.
     If the caller is not the master, the result has only the statuses.
     """
-    # Steps 1 and 2: apply the reports, and give each slot its own status.
+    # Steps 1 and 2: update the known runs, and adopt others. Each slot then gets its own status.
     draft = _first_draft(cluster, application, application.slots)
 
     # Step 3: stop, restart or move the application as a whole.
     endings: tuple[Cause, ...] = ()
     if cluster.may_act and application.is_managed:
         endings = tuple(halts.cluster_endings(cluster, application, draft.outcomes))
-        draft = _in_next_round(draft)
+        draft = _apply_halts_and_rounds(draft)
     if cluster.may_act:
         rolling_restarts.end_failed_rolling_restarts(draft)
 
@@ -91,8 +91,8 @@ def _first_draft(cluster: Cluster, application: Application, slots: Iterable[Slo
     return draft
 
 
-def _in_next_round(draft: Draft) -> Draft:
-    """Return a new draft if the application's record changes now, and otherwise the same one."""
+def _apply_halts_and_rounds(draft: Draft) -> Draft:
+    """Record the halts in a draft. Return it, or a new one if the application's record changes."""
     cluster = draft.cluster
     application = draft.application
 

@@ -24,9 +24,9 @@ from supvisors.core.reconciler.model import (
 from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule
 from supvisors.domain.runs import HealthState
 
-#: How often entries are computed again from results that depend on other entries. Each pass follows
-#: a chain of `requires` one step further.
-PASSES_MAX: Final = 32
+#: How often entries are computed again from results that depend on other entries. Each iteration
+#: follows a chain of `requires` one step further.
+ITERATIONS_MAX: Final = 32
 
 #: The causes of stops after which a program stays down, although no stop is in its desired state.
 _FINAL_STOPS: Final = frozenset(
@@ -123,7 +123,8 @@ class _Program:
 
     slots: dict[str, Standing] = field(default_factory=dict)
     counts: Counter[Standing] = field(default_factory=Counter)
-    #: Under `spread`, the processes of its section that are met. One satisfies the application.
+    #: Under `spread`, the processes of its `numprocs` that are met; one is enough for the
+    #: application. All these processes share the same set object.
     ready_peers: set[str] = field(default_factory=set)
 
     @property
@@ -278,8 +279,10 @@ class Requirements:
     def _is_expected(self, dependent: str, entry: str) -> bool:
         """Return whether an entry is about to be met without the dependent having to start first.
 
-        Waiting for a start that a start sequence puts behind the dependent would be a deadlock.
-        The dependent is blocked instead, which lets that start proceed.
+        Suppose that `web` requires `db`, but comes first in the start sequence. `db` is queued
+        behind `web`, so waiting for it would be a deadlock. `web` is blocked instead, which lets
+        `db` start. The search collects all dependents that an entry waits for, directly or through
+        their own entries.
         """
         standing = self.of(entry)
         if standing is not Standing.QUEUED:

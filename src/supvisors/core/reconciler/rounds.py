@@ -1,8 +1,13 @@
-"""Step 3 of `reconcile()`: begins a round, which restarts a whole application in start order.
+"""Step 3 of `reconcile()`: begins a round, which replaces all runs of an application.
 
-A round begins either for a restart, which this module decides, or for a move, which `moves.py`
-decides. It supersedes all earlier runs, so the later steps stop them and start the programs again.
-A *retry round* also starts the programs that had failed; the round of a move leaves those down.
+A round supersedes all earlier runs, so the later steps stop them, and start the programs again in
+order. It begins for one of three things:
+
+- A restart. This is a *retry round*: it also ends a halt, and starts the programs that their
+  failure strategy had left down.
+- A move, which `moves.py` decides. A program that had crashed with CONTINUE stays down.
+- STOP_APPLICATION. The halt keeps the programs down, and the round only makes sure that they later
+  start from the beginning.
 """
 
 from __future__ import annotations
@@ -51,22 +56,23 @@ def next_record(
 
     is_down = not _has_live_run(application, outcomes)
     is_interrupted = is_down and not _is_down_on_purpose(application, outcomes)
-    restart = _restart_cause(
+    cause = _restart_or_halt(
         cluster, application, outcomes, is_down=is_down, is_interrupted=is_interrupted
     )
+
     moves = Moves(cluster, application, outcomes)
-    move = moves.next_move(is_down=is_interrupted, is_restarting=restart is not None)
+    move = moves.next_move(is_interrupted=is_interrupted, is_restarting=cause is not None)
     if move is not None and move.awaits_slow_programs:
         return replace(move.record, leaving=move.cause)
 
     if move is not None:
-        record = _in_next_round(move.record, move.cause)
-    elif restart is not None:
-        record = _in_next_round(record, restart)
+        record = _with_next_round(move.record, move.cause)
+    elif cause is not None:
+        record = _with_next_round(record, cause)
 
-    # After STOP_APPLICATION, the failed program stays down. That round only makes sure that the
-    # application later starts from the beginning.
-    if restart is not None and restart.kind is not CauseKind.FAILURE_STOPS_APPLICATION:
+    # A retry round makes `failure()` forget the earlier failures, which would end a halt.
+    is_halt = cause is not None and cause.kind is CauseKind.FAILURE_STOPS_APPLICATION
+    if cause is not None and not is_halt:
         record = replace(record, retry_round=record.round, retry_cause=record.cause)
 
     if is_cold_start:
@@ -74,7 +80,7 @@ def next_record(
     return record
 
 
-def _in_next_round(record: ApplicationRecord, cause: Cause) -> ApplicationRecord:
+def _with_next_round(record: ApplicationRecord, cause: Cause) -> ApplicationRecord:
     return replace(record, round=record.round + 1, cause=cause, leaving=None)
 
 
@@ -109,10 +115,10 @@ def _is_down_on_purpose(application: Application, outcomes: Sequence[SlotOutcome
     return False
 
 
-# --- the reasons for a restart -------------------------------------------------------------
+# --- the reasons for a restart or a halt ---------------------------------------------------
 
 
-def _restart_cause(
+def _restart_or_halt(
     cluster: Cluster,
     application: Application,
     outcomes: Sequence[SlotOutcome],
@@ -120,7 +126,7 @@ def _restart_cause(
     is_down: bool,
     is_interrupted: bool,
 ) -> Cause | None:
-    """Return the most important reason to restart a whole application now, or None.
+    """Return the most important reason to restart or halt a whole application now, or None.
 
     Args:
         is_down: it has no live process.

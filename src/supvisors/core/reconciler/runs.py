@@ -91,6 +91,7 @@ def drain_of(cluster: Cluster, run: RunRecord, *, even_if_manual: bool = False) 
 
 def is_final(slot: Slot, run: RunRecord) -> bool:
     """Return whether a run is stopping or has ended, and no start has been requested since."""
+    # An end is dated with the highest known timestamp, so a start with the same one came before it.
     return run.phase not in ACTIVE_PHASES and run.ended_at >= slot.desired.start.timestamp
 
 

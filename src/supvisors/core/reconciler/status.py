@@ -1,7 +1,7 @@
-"""The *own status* of a slot: the status that follows from its records, whatever the others do.
+"""The *own status* of a slot: its status before it waits for any other program.
 
-Step 3 of `reconcile()` decides from the own statuses, and step 4 then applies the effects of the
-slots on each other.
+It follows from the slot's records, and from the hosts that its `home` and its partners leave open.
+Step 3 of `reconcile()` decides from the own statuses, and step 4 then applies the start order.
 """
 
 from __future__ import annotations
@@ -57,7 +57,9 @@ _OUT_OF_CONTACT: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostS
 
 def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
     """Return a program's status, ignoring the other programs."""
-    status = status_of_runs(cluster, application, slot) or _due_status(cluster, application, slot)
+    status = status_of_runs(cluster, application, slot) or _next_run_status(
+        cluster, application, slot
+    )
     if status.state not in _INTERRUPTED_BY_SHUTDOWN:
         return status
 
@@ -70,7 +72,7 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
 
 
 def status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
-    """Return the status that follows from a program's records, or None if a new run is due."""
+    """Return the status that follows from a program's records, or None if it needs a new run."""
     # It should not run.
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
@@ -178,7 +180,8 @@ def _active_status(
 
     status = _starting_status(cluster, slot, run)
 
-    # A program in a crash loop counts as failed until it is ready, so it delays no other.
+    # A program in a crash loop counts as failed until it is ready. `gate.py` then lets the later
+    # programs start, except directly after a move.
     if status.state is State.STARTING and run.is_retry:
         return replace(status, state=State.FAILED, reason=Reason.RETRYING, subject=run.address)
 
@@ -272,7 +275,7 @@ def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
 
 
 def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
-    """Return why a program without a live run does not start now, or None if its start is due."""
+    """Return why a program without a live run does not start, or None if it needs a new run."""
     run = slot.run
 
     # The master starts an unmanaged program once for each request, and does not keep it running.
@@ -361,10 +364,10 @@ def _pause(
     return None
 
 
-# --- a slot whose start is due -------------------------------------------------------------
+# --- a slot that needs a new run -----------------------------------------------------------
 
 
-def _due_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
+def _next_run_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
     """Return the status of a program that needs a new run, which depends on the hosts that fit."""
     # The home of its application does not define it, and the application does without it.
     if slot.is_omitted and slot.home:
@@ -378,8 +381,10 @@ def _due_status(cluster: Cluster, application: Application, slot: Slot) -> Statu
     else:
         status = _unplaced_status(cluster, application, slot, attempt)
 
-    # A back-off comes first, but does not hide that no host fits. Each agent times a back-off by
-    # itself, so they would disagree if its end alone made a program FATAL.
+    # During a back-off the program is FAILED, unless no host fits. It is then UNSCHEDULABLE at
+    # once, for two reasons. Each director times the back-off on its own clock, so they would
+    # publish that state at different times. And a colocated application need not wait for a retry
+    # in a home that has no room; see `_is_past_back_off` in `moves.py`.
     paused = _back_off_status(cluster, slot, attempt)
     if paused is not None:
         would_hide = paused.reason is Reason.BACK_OFF and status.state is State.UNSCHEDULABLE
