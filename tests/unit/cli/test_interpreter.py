@@ -16,7 +16,7 @@ import supervisor
 
 import supvisors
 from supvisors.cli.setup import interpreter, interpreter_search, supervisor_conf
-from supvisors.cli.setup.interpreter import InterpreterCheck, Outcome, check_interpreter
+from supvisors.cli.setup.interpreter import InterpreterCheck, Suitability, check_interpreter
 from supvisors.cli.setup.interpreter_search import Interpreter
 from tests.support.cli.harness import BASE, RPC, run, write
 from tests.support.cli.processes import NOBODY_ID, running
@@ -155,7 +155,7 @@ def test_check_outcome_is_unknown_if_the_python_interpreter_hangs(
 ) -> None:
     (other.packages / "hang.pth").write_text("import time; time.sleep(1000)\n")
     monkeypatch.setattr(interpreter, "TIMEOUT_S", 0.1)
-    assert checked(write(tmp_path, BASE)).outcome is Outcome.UNKNOWN
+    assert checked(write(tmp_path, BASE)).outcome is Suitability.UNKNOWN
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_rejects_other_versions(
         (other.packages / "supervisor").unlink()
     write(other.packages, text, file)
     result = checked(write(tmp_path, BASE))
-    assert result.outcome is Outcome.UNSUITABLE
+    assert result.outcome is Suitability.UNSUITABLE
     assert fact in str(result.problem)
 
 
@@ -208,7 +208,7 @@ def test_rejects_an_interpreter_without_the_agents_dependencies(
 ) -> None:
     other.add_to_path(OUR_PACKAGE.parent)
     result = checked(write(tmp_path, BASE))
-    assert result.outcome is Outcome.UNSUITABLE
+    assert result.outcome is Suitability.UNSUITABLE
     assert "the agent's dependencies (ModuleNotFoundError" in str(result.problem)
 
 
@@ -221,7 +221,7 @@ def test_root_runs_another_users_interpreter_as_that_user() -> None:
         environment = {"LD_DEBUG": "libs", "LD_DEBUG_OUTPUT": str(directory / "run")}
         with running(command, user=NOBODY_ID, group=NOBODY_ID, cwd="/", env=environment) as planted:
             (directory / "pid").write_text(str(planted.pid))
-            assert checked(conf).outcome is Outcome.UNSUITABLE
+            assert checked(conf).outcome is Suitability.UNSUITABLE
         runs = [path for path in directory.glob("run.*") if path.name != f"run.{planted.pid}"]
         assert {(path.stat().st_uid, path.stat().st_gid) for path in runs} == {(NOBODY_ID,) * 2}
 
@@ -237,4 +237,4 @@ def test_check_does_not_run_an_interpreter_named_by_a_forged_process_command_lin
     with running(command) as planted:
         (tmp_path / "pid").write_text(str(planted.pid))
         result = checked(conf)
-    assert (result.outcome, result.interpreter) == (Outcome.UNKNOWN, None)
+    assert (result.outcome, result.interpreter) == (Suitability.UNKNOWN, None)

@@ -23,7 +23,7 @@ UP_STATES: Final = (*_STARTING, ProcessState.RUNNING)
 _DOWN: Final = (ProcessState.STOPPED, ProcessState.EXITED, ProcessState.FATAL)
 
 
-class Outcome:
+class StateVerifier:
     """Follows the processes of one command. Each public method is a `Verified.check`.
 
     Args:

@@ -18,7 +18,7 @@ from supvisors.agent.handlers.context import (
     Parallel,
     Verified,
 )
-from supvisors.agent.handlers.outcome import UP_STATES, Outcome
+from supvisors.agent.handlers.outcome import UP_STATES, StateVerifier
 from supvisors.api.results import ControlBody
 from supvisors.api.table import exclusive_pair
 from supvisors.core import rejections
@@ -49,15 +49,15 @@ def start_programs(
     held = ("disabled", "surplus")
     enabled = [n for n in names if lookup.desired_state(context.view, "process", n) not in held]
     host = context.view.local if here and _is_direct(context, name) else address
-    outcome = Outcome(name, enabled, host, wait)
-    return Verified(request, "ALREADY_STARTED", partial(outcome.of_start, extra_args))
+    verifier = StateVerifier(name, enabled, host, wait)
+    return Verified(request, "ALREADY_STARTED", partial(verifier.of_start, extra_args))
 
 
 def stop_programs(context: CommandContext, name: str, address: str, wait: bool) -> Verified:
     """Stop processes or an application, and succeed also if they were stopped already."""
-    outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
+    verifier = StateVerifier(name, lookup.namespecs(context.view, name), address, wait)
     request = partial(_stop_request, context, name, address, wait)
-    return Verified(request, "NOT_RUNNING", outcome.of_stop)
+    return Verified(request, "NOT_RUNNING", verifier.of_stop)
 
 
 def restart_programs(
@@ -71,11 +71,11 @@ def restart_programs(
     healthy_s: int,
 ) -> Verified:
     """Stop processes or an application, and then start them."""
-    outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
+    verifier = StateVerifier(name, lookup.namespecs(context.view, name), address, wait)
     request = partial(
         _restart_request, context, name, strategy, address, extra_args, rolling, wait, healthy_s
     )
-    return Verified(request, None, outcome.of_restart)
+    return Verified(request, None, verifier.of_restart)
 
 
 def signal_programs(

@@ -61,12 +61,6 @@ class HostMaintenance:
                 )
             return await self._check
 
-        if self._hello.plugin.startswith("2."):
-            return _failed(
-                f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}. Hint: "
-                "restart that supervisord, or run 'supervisorctl update' on that host"
-            )
-
         digest, _, step = argument.partition(" ")
         done = await (do(action, digest=digest, step=step) if action == "update" else do(action))
         if done.fault or action != "reread":

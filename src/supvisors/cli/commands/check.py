@@ -22,7 +22,7 @@ from supvisors.cli.setup.config_checks import (
     examine,
     optional_advice,
 )
-from supvisors.cli.setup.interpreter import Outcome
+from supvisors.cli.setup.interpreter import Suitability
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.console import EventConsole
 from supvisors.client import conf_file
@@ -120,7 +120,7 @@ def _print_lines(reading: ParsedConf, examination: ConfFindings) -> None:
     console.print(
         Text.assemble(
             ("OK", "bold green")
-            if examination.interpreter is Outcome.SUITABLE
+            if examination.interpreter is Suitability.SUITABLE
             else (
                 "Valid, but supervisord was not verified to be able to load Supvisors",
                 "bold yellow",

@@ -14,7 +14,7 @@ from supvisors.cli.setup.failover import FailoverGap, failover_gaps
 from supvisors.cli.setup.floating_ip import stored_rules
 from supvisors.cli.setup.health_checks import check_command_warnings
 from supvisors.cli.setup.http_server import check_http_server
-from supvisors.cli.setup.interpreter import Outcome, check_interpreter
+from supvisors.cli.setup.interpreter import Suitability, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.ports import examine_ports
 from supvisors.cli.setup.section import examine_section
@@ -82,7 +82,7 @@ class ConfFindings:
 
     findings: tuple[Finding, ...]
     settings: Settings | None
-    interpreter: Outcome
+    interpreter: Suitability
     failover_gaps: tuple[FailoverGap, ...] = ()
     managed: tuple[str, ...] = ()
     moves: tuple[str, ...] = ()

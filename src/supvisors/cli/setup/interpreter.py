@@ -85,7 +85,7 @@ print("\\n" + json.dumps(found))
 """
 
 
-class Outcome(StrEnum):
+class Suitability(StrEnum):
     """Whether supervisord's Python can run Supvisors: yes, after a restart, no, or unknown."""
 
     SUITABLE = "suitable"
@@ -105,7 +105,7 @@ class InterpreterCheck:
         warning: set if it can run Supvisors, but with a release of Supervisor that is not tested.
     """
 
-    outcome: Outcome
+    outcome: Suitability
     interpreter: Interpreter | None
     problem: ConfigProblem | None = None
     warning: ConfigProblem | None = None
@@ -113,14 +113,14 @@ class InterpreterCheck:
     @property
     def faults(self) -> list[ConfigProblem]:
         """The problems that make `supvisors check` fail."""
-        if self.problem is None or self.outcome is Outcome.UNKNOWN:
+        if self.problem is None or self.outcome is Suitability.UNKNOWN:
             return []
         return [self.problem]
 
     @property
     def warnings(self) -> list[ConfigProblem]:
         """The problems with which `supvisors check` still passes."""
-        warning = self.problem if self.outcome is Outcome.UNKNOWN else self.warning
+        warning = self.problem if self.outcome is Suitability.UNKNOWN else self.warning
         return [] if warning is None else [warning]
 
 
@@ -159,20 +159,20 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
     interpreter = None
     warning = None
 
-    def result(outcome: Outcome, problem: str, hint: str) -> InterpreterCheck:
+    def result(outcome: Suitability, problem: str, hint: str) -> InterpreterCheck:
         config_problem = ConfigProblem(reading.file, None, "", "", problem, hint, "")
         return InterpreterCheck(outcome, interpreter, config_problem, warning)
 
     if conflict := classic_conflict():
-        return result(Outcome.UNSUITABLE, *conflict)
+        return result(Suitability.UNSUITABLE, *conflict)
     try:
         interpreter = reading.interpreter()
         release, needs_restart = _verify(interpreter, checks_agent=not reading.has_own_program)
     except _UnsuitableError as error:
-        return result(Outcome.UNSUITABLE, *error.args)
+        return result(Suitability.UNSUITABLE, *error.args)
     except UnknownInterpreterError as error:
         return result(
-            Outcome.UNKNOWN,
+            Suitability.UNKNOWN,
             f"cannot verify that supervisord can import Supvisors: {error}. If the import fails, "
             "supervisord exits on its next start or reload",
             "Run this command as root while supervisord is running, or with the directory of "
@@ -183,14 +183,14 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
         warning = _untested_release(reading, interpreter, release)
     if needs_restart:
         return result(
-            Outcome.NEEDS_RESTART,
+            Suitability.NEEDS_RESTART,
             f"{interpreter.description} cannot import Supvisors, which was added to the module "
             "path of its Python after it started. With Supvisors in its configuration, "
             "'supervisorctl reload' would make supervisord exit",
             "Restart supervisord instead of reloading it, for example with "
             "'systemctl restart supervisor'",
         )
-    return InterpreterCheck(Outcome.SUITABLE, interpreter, warning=warning)
+    return InterpreterCheck(Suitability.SUITABLE, interpreter, warning=warning)
 
 
 def _untested_release(reading: ParsedConf, interpreter: Interpreter, release: str) -> ConfigProblem:
