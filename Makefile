@@ -40,8 +40,10 @@ lint: $(DEV)  ## check the formatting, and run ruff and mypy
 	@status=0; for tool in "ruff format --check ." "ruff check ." mypy; do \
 	  echo "$$tool"; $(BIN)/$$tool || status=1; done; exit $$status
 
+# These tests rarely wait, so more workers than cores would only repeat the collection.
 check: lint  ## run lint and the fast tests, which start no supervisord (90 seconds)
-	@$(TEST) --suite main --logs build/test-logs/check --ignore tests/integration $(ARGS)
+	@$(TEST) --suite main --logs build/test-logs/check --ignore tests/integration \
+	  --numprocesses $(CORES) $(ARGS)
 
 test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
 	@$(TEST) --suite main $(ARGS)
