@@ -77,7 +77,7 @@ class SupervisorActions:
             "restart_unhealthy": self._restart_unhealthy,
             "restart": self._restart,
             "shutdown": self._shutdown,
-            "answer_probes": self._handle_probe_request,
+            "witness": self._handle_probe_request,
             "reread": lambda: json.dumps(update.reread()),
             "update": lambda **step: json.dumps(update.perform(**step)),
             "progress": lambda: json.dumps(update.progress()),

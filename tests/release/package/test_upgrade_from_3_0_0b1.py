@@ -140,7 +140,7 @@ def upgrade(hosts: Mapping[str, Host], host: Host) -> int:
     host.run("apt install -y ./new.deb")
     host.run(documented("supvisors check"))
     if host.name == "gamma":
-        require_hints_under_the_old_plugin(host)
+        require_new_agent_under_the_old_plugin(hosts, host)
 
     host.run(documented("systemctl restart supervisor"))
     for each in hosts.values():
@@ -152,11 +152,12 @@ def upgrade(hosts: Mapping[str, Host], host: Host) -> int:
     return len(before) - len(staying)
 
 
-def require_hints_under_the_old_plugin(host: Host) -> None:
-    """Require that a new HTTP server and a new agent ask for the restart of supervisord."""
-    for program in "supvisors_http", "supvisors":
-        host.attempt(f"supervisorctl restart {program}")
-        host.wait_for(f"supervisorctl tail {program} | grep 'restart supervisord'", timeout_s=60)
+def require_new_agent_under_the_old_plugin(hosts: Mapping[str, Host], host: Host) -> None:
+    """Reload instead of restarting. The new agent must work, and the HTTP server give a hint."""
+    host.run("supervisorctl reload")
+    host.wait_for("supervisorctl tail supvisors_http | grep 'restart supervisord'", timeout_s=60)
+    for each in hosts.values():
+        wait_until_all_hosts_run(each)
 
 
 def require_applied_rules(hosts: Mapping[str, Host]) -> None:

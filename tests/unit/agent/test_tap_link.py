@@ -136,7 +136,7 @@ async def test_version_mismatch_is_rejected_with_a_hint(path: str) -> None:
 
 @async_test
 async def test_plugin_that_closes_the_connection_unanswered_gives_a_hint(path: str) -> None:
-    """The plugin of 3.0.0b1 does this if its supervisord starts an upgraded agent."""
+    """A plugin does this if the agent has another version of their protocol."""
     async with tap_and_agent(path) as (tap, agent):
         opening = asyncio.ensure_future(agent.link.open())
         (await tap.opened["stream"].get()).disconnect()

@@ -48,7 +48,7 @@ def directory(tmp_path: Path) -> Path:
     harness.settle()
     harness.close()
     with closing(sqlite3.connect(tmp_path / "journal" / "events.db")) as file, file:
-        file.execute("INSERT INTO happening VALUES (1, 'master////0/', '', 'x', 'y')")
+        file.execute("INSERT INTO happening VALUES (1, 'master', '', 'x', 'y')")
     return tmp_path / "journal"
 
 

@@ -87,7 +87,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
     method: Name
     params: list[str | int | bool]
     by: Name
-    heartbeat_ms: Number = msgspec.field(name="heard_ms")
+    heartbeat_ms: Number = msgspec.field(name="heard_ms")  # as 3.0.0b1 sends it
     key: Name = ""
     role: Role = Role.ADMIN
 
@@ -145,6 +145,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")
+    # The name is the one that 3.0.0b1 sends.
     incarnations: dict[str, list[tuple[str, int]]] | None = msgspec.field(
         default=None, name="lives"
     )

@@ -36,7 +36,7 @@ from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport
 from supvisors.domain.sections import GroupSections
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
-TAP_VERSION = 5
+TAP_VERSION = 4
 
 
 class ExitFrame(msgspec.Struct):
@@ -93,9 +93,10 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     file: str
     options: dict[str, str]
     problems: dict[str, str]
-    pid_table_path: str = ""
+    # These two have their names from 3.0.0b1; see `TAP_VERSION` in `plugin/tap/ring.py`.
+    pid_table_path: str = msgspec.field(default="", name="roll")
+    probe_secret: str = msgspec.field(default="", name="witness")
     instance: str = ""
-    probe_secret: str = ""
     conf: str = ""
     plugin: str = ""
     supervisor: str = ""
