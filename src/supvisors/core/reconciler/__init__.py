@@ -48,12 +48,14 @@ Programs and runs:
     presumed     A run whose end the master has concluded from the loss of its host.
     generation   The timestamp of the latest start, restart or move command. A run has the
                  generation of the last command that it satisfies.
+    late         A host whose report is overdue by seconds. A run `was_late`, and its slot is
+                 NOT_READY, if it has missed the deadline of its readiness check.
     probation    The time for which a rolling restart watches a new run before it goes on.
     init job     A program with `wait_exit`. Later programs start only when it has completed.
     one-shot     Another program whose expected exit is a completion, and not a failure.
     restarted    A rule `is_restarted` if it has RESTART_PROCESS or RESTART_APPLICATION.
-    service      A restarted program that is not an init job. It leaves a host after three failures
-                 in a row there. Ten minutes of uptime (`STABLE_S`) clear its failures.
+    service      A restarted program that is not an init job. After three failures in a row on one
+                 host, it tries another if it may. Ten minutes of uptime clear its failures.
 
 Applications:
 

@@ -164,20 +164,25 @@ def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
     run = assignment.run
     has_failed = has_crashed(run) or run.phase in (Phase.START_FAILED, Phase.RESTART_DUE)
 
-    # The cycle continues for the same cause, or while a service or job keeps failing.
+    # A start for another cause, such as a drain after the first start, begins with all hosts. Only
+    # the failures of a restarted program belong to one cycle, although each is a new cause.
     if run.cause != cause and not (has_failed and slot.rule.is_restarted):
         return ()
 
+    # The host of the last run joins the list.
     if has_failed_on_host(slot, run):
         earlier = [name for name in assignment.failed_hosts if name != run.address]
         return (*earlier, run.address)
 
+    # That host has not failed yet, but the program has not worked there either.
     if has_failed or not run.has_started:
         return assignment.failed_hosts
 
     # A program that has returned to its drained host must not try the same hosts again.
     if cause.kind is CauseKind.DRAIN:
         return assignment.failed_hosts
+
+    # The program has worked, which ends the cycle.
     return ()
 
 

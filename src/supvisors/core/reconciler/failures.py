@@ -30,7 +30,8 @@ _OPERATOR_STARTS: Final = START_REQUESTS | {CauseKind.ROLLING_RESTART, CauseKind
 def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | None:
     """Return the failure to which a program's running failure strategy applies, or None.
 
-    A program that is down without such a failure starts again with any strategy.
+    A program that is down without such a failure needs a new run with any strategy. That includes
+    one whose start has failed: `attempts.py` then tries the next host, if one is left.
     """
     run = slot.run
     if run is None or not is_final(slot, run):

@@ -97,10 +97,14 @@ class _Gate:
         #: By the cause of each round or restart command, a program that it is still stopping.
         self._stopping = _stopping_by_restart(application, outcomes)
 
-        # Each of these is the first such program in start order.
+        # Each of the following is the first such program in start order.
+        #: It is starting, or will start after its stop. Every later start waits for it.
         self._in_progress: Slot | None = None
+        #: It is required, and is being retried in the home. The later starts of a move wait for it.
         self._retried: Slot | None = None
+        #: It is required and down. It blocks a start of the application from the beginning.
         self._failed: Slot | None = None
+        #: The same for an init job, which also blocks the later starts of a move.
         self._failed_job: Slot | None = None
 
     def add(self, outcome: SlotOutcome) -> None:

@@ -45,7 +45,8 @@ def update_halt(cluster: Cluster, application: Application, outcome: SlotOutcome
         return outcome
 
     if assignment.halted_at:
-        # A new start does not replace a run that is LATE, so that run halts the application again.
+        # A new start does not replace a run that has missed its readiness deadline, so that run
+        # halts the application again.
         may_halt = run.is_active
     else:
         # New rules do not act on an earlier failure.

@@ -32,7 +32,7 @@ def updated_record(
     if application.rule.is_colocated:
         record = _with_home(cluster, application, outcomes)
     if record.leaving:
-        record = replace(record, leaving=Moves(cluster, application, outcomes).leaving())
+        record = replace(record, leaving=Moves(cluster, application, outcomes).delayed_cause())
 
     # Without a fallback, there is no recent move to forget.
     if not record.fallback:

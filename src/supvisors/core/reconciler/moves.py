@@ -24,21 +24,27 @@ Some programs of a colocated application follow the others:
 8. A conciliation strategy has kept the others' copies elsewhere (`strays_after_conflict`).
 9. They have survived on a lost host, and the others have failed over (`after_survival`).
 
-A program can also change its host without a move: if it is down anyway, as after a crash or during
-a restart, `attempts.py` chooses where it starts. And if an operator starts a colocated application
-elsewhere by hand, that place simply becomes its home.
+A reason is not enough. Nothing moves that could not start again: it must have a next host, must not
+be disabled, and must have its `requires` met. Case 3 also waits while an operator has stopped a
+required program, and case 5 does not repeat an init job that has only just completed.
+
+Three things change the host of a program without being moves. If it is down anyway, as after a
+crash or the loss of its host, `attempts.py` chooses where it starts. If it runs twice,
+`conflicts.py` chooses the copy to keep. And if a colocated application that is down gets started
+elsewhere, by hand or by `autostart`, that place simply becomes its home.
 
 Terms:
 
-    evacuation     A move for a drain or a dead supervisord. Unlike the others, it can be cancelled.
+    evacuation     A move for a drain or a dead supervisord. It is cancelled if that cause goes away
+                   before the round begins.
     needed         A program that is required, or without which no service of the application works.
     unproven       A program that has not worked yet in the home to which it has just moved.
     pass           One series of moves for case 3, which tries every other home once.
     fallback       The home in which the application last worked.
     standby        A host outside the home on which a program could run.
     slow programs  Under `failover`, those that stop first and have a `stopwaitsecs` above 10 s,
-                   such as a busy worker. In cases 3 and 4 they stop before the round begins, while
-                   the application's record has `leaving`.
+                   such as a busy worker. For case 3, and for the evacuation of a colocated
+                   application, they stop before the round begins, while its record has `leaving`.
 
 A move for case 3 writes its pass and the fallback into that record. `move_history.py` adds the
 unproven programs, and later forgets all three.
@@ -105,11 +111,11 @@ def replacement_status(
     The status is OUTDATED if the run stops when its turn comes, and READY with a reason if it
     cannot be replaced. A rolling restart replaces a run in the same way as a move does.
     """
-    cause = restart_cause(application, slot, run) or _cause_to_leave(
+    cause = restart_cause(application, slot, run) or _cause_to_leave_host(
         cluster, application, slot, run
     )
     if cause is None:
-        cause = _cause_to_leave_unhealthy(cluster, application, slot, run)
+        cause = _cause_for_unhealthy(cluster, application, slot, run)
         if cause is None:
             return None
     elif not _has_next_host(cluster, application, slot, cause):
@@ -119,7 +125,7 @@ def replacement_status(
     return _postponed_status(cluster, slot, run, cause) or Status(State.OUTDATED, cause=cause)
 
 
-def _cause_to_leave(
+def _cause_to_leave_host(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
 ) -> Cause | None:
     """Return the move, drain or dead supervisord for which a run must leave its host (case 1)."""
@@ -144,7 +150,7 @@ def _cause_to_leave(
     return None
 
 
-def _cause_to_leave_unhealthy(
+def _cause_for_unhealthy(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
 ) -> Cause | None:
     """Return a cause if a service was left UNHEALTHY, and another host can now take it (case 2)."""
@@ -233,8 +239,8 @@ class Moves:
         """Return the move that begins now, or None if the application stays.
 
         Args:
-            is_interrupted: it has no live process, and is neither halted nor between an init job
-                and the next program.
+            is_interrupted: it is down, and is neither halted nor between an init job and the next
+                program; see `rounds.py`.
             is_restarting: a round begins anyway, for example for RESTART_APPLICATION.
         """
         if self._cluster.ending is not None:
@@ -251,6 +257,7 @@ class Moves:
         return None
 
     def _first_move(self, *, is_interrupted: bool) -> Move | None:
+        """Return the move for the first case that applies. They are tested by their precedence."""
         is_colocated = self._application.rule.is_colocated
         is_halted = any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
 
@@ -258,8 +265,8 @@ class Moves:
         if is_halted and not (is_colocated and self._homes.occupied()):
             return None
 
-        # Case 3, and case 4 while slow programs have yet to stop.
-        if is_colocated and not is_halted and (move := self._move_from_home()):
+        # Case 3, or the stop of the slow programs that precedes it or an evacuation.
+        if is_colocated and not is_halted and (move := self._move_of_colocated()):
             return move
 
         # Case 5: the loss of a host has ended its last process.
@@ -267,7 +274,7 @@ class Moves:
             return Move(cause, self._record)
 
         # Case 4: its host was drained, its supervisord has died, or an operator has moved it.
-        if cause := self._cause_to_leave_together():
+        if cause := self._cause_to_move_all():
             return Move(cause, self._record)
 
         # Case 6: it would start on another host than its completed init job.
@@ -275,13 +282,13 @@ class Moves:
             return Move(cause, self._record)
         return None
 
-    def _move_from_home(self) -> Move | None:
+    def _move_of_colocated(self) -> Move | None:
         """Return those moves of a colocated application that begin with its slow programs."""
         if any(map(_ties_to_home, self._slots)):
             return None
 
         # A move that was decided earlier goes ahead once the slow programs have ended.
-        if cause := self.leaving():
+        if cause := self.delayed_cause():
             return None if self._slow_programs(cause) else Move(cause, self._record)
 
         # Case 3: a program keeps failing.
@@ -290,14 +297,14 @@ class Moves:
                 return move
 
         # Case 4: during a drain, the server keeps serving while a worker finishes its job.
-        cause = self._cause_to_leave_together()
+        cause = self._cause_to_move_all()
         if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
             return Move(cause, self._record, awaits_slow_programs=True)
         return None
 
     # --- slow programs ---------------------------------------------------------------------
 
-    def leaving(self) -> Cause | None:
+    def delayed_cause(self) -> Cause | None:
         """Return why the slow programs are stopping, or None if that move is cancelled."""
         cause = self._record.leaving
         if cause is None or any(map(_ties_to_home, self._slots)):
@@ -322,7 +329,9 @@ class Moves:
         They stop before the round begins, so that a failed program is retried in the meantime, and
         an evacuation can still be cancelled.
         """
-        # The round itself stops the quick programs, and so ends the retries of the failed one.
+        # The round itself stops the quick programs, and ends the retries of the failed one. Only a
+        # program that comes before all of these in the stop order can stop early. An empty tuple is
+        # lower than any `stop_order`.
         first_in_round: tuple[float, ...] = ()
         for slot in self._slots:
             is_quick = slot.live_runs and slot.stop_wait_s <= SLOW_STOP_S
@@ -338,7 +347,7 @@ class Moves:
 
     def slow_program_outcomes(self) -> list[SlotOutcome]:
         """Return new outcomes that stop the slow programs before a move, and keep them down."""
-        cause = self.leaving()
+        cause = self.delayed_cause()
         if cause is None or not (slow := self._slow_programs(cause)):
             return []
 
@@ -374,10 +383,10 @@ class Moves:
         if status.cause.at_a_time and not run.is_retry:
             return False
 
-        # It could not start, or has failed three times in a row. On a node, the home's other hosts
-        # are tried first.
+        # It could not start, or has failed three times in a row. A home that is a node has further
+        # hosts, and has failed only when the program's cycle through them is over.
         cannot_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
-        if (cannot_start or _is_past_back_off(status)) and has_failed_on_host(slot, run):
+        if (cannot_start or _has_no_back_off_to_await(status)) and has_failed_on_host(slot, run):
             return not next_attempt(self._cluster, self._application, slot).continues_cycle
 
         # It has missed its readiness deadline directly after a move.
@@ -426,9 +435,9 @@ class Moves:
         if self._has_next_home(move, is_needed=is_needed):
             return move
 
-        # It has none. Only a needed program begins another pass, and not one that is merely LATE,
-        # because it may only be slow.
-        if not is_needed or not _is_past_back_off(failed.own_status):
+        # It has none. Only a needed program begins another pass, and not one that has merely missed
+        # its readiness deadline, because it may only be slow.
+        if not is_needed or not _has_no_back_off_to_await(failed.own_status):
             return None
 
         pause_s = self._elapsed_pause_s()
@@ -512,7 +521,7 @@ class Moves:
 
     # --- case 4: drains, dead supervisords and the command `move` --------------------------
 
-    def _cause_to_leave_together(self) -> Cause | None:
+    def _cause_to_move_all(self) -> Cause | None:
         """Return the drain, move or dead supervisord for which all running programs leave now."""
         application = self._application
         live = [outcome.own_status for outcome in self._outcomes if outcome.slot.live_runs]
@@ -525,7 +534,8 @@ class Moves:
         if application.moving_application or any(status.state in IN_PROGRESS for status in live):
             return None
 
-        # `home_leaving_outcomes()` has already found out whether it must leave, and can.
+        # Before step 3, `home_leaving_outcomes()` has decided whether it must leave and can. That
+        # decision is in the statuses, because hosts that are not the master show it too.
         if application.rule.is_colocated:
             causes = (status.cause for status in live if status.reason is Reason.APPLICATION_MOVES)
             return next(causes, None)
@@ -570,7 +580,7 @@ class Moves:
     def _status_for_leaving_home(self) -> Status | None:
         """Return OUTDATED if it must leave its home and can, READY if it cannot, otherwise None."""
         active = [(slot, run) for slot in self._slots if (run := slot.active_run)]
-        cause = self._cause_to_leave_home(active)
+        cause = self._latest_cause_of_programs(active)
         if cause is None:
             return None
 
@@ -592,7 +602,7 @@ class Moves:
             return min(postponed, key=lambda each: (each.state is State.OUTDATED, each.reason))
         return Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
 
-    def _cause_to_leave_home(self, active: Sequence[tuple[Slot, RunRecord]]) -> Cause | None:
+    def _latest_cause_of_programs(self, active: Sequence[tuple[Slot, RunRecord]]) -> Cause | None:
         """Return the latest cause for which one of the active runs must leave the home, or None."""
         causes = []
         for slot, run in active:
@@ -602,7 +612,7 @@ class Moves:
             if drain and slot.rule.has_failover and self._has_stranded_program(drain):
                 causes.append(drain)
 
-            cause = _cause_to_leave(self._cluster, self._application, slot, run)
+            cause = _cause_to_leave_host(self._cluster, self._application, slot, run)
             if cause is None:
                 continue
 
@@ -690,8 +700,8 @@ def _is_stopped(slot: Slot) -> bool:
     return slot.run is not None and is_stopped_by_operator(slot, slot.run)
 
 
-def _is_past_back_off(status: Status) -> bool:
-    """Return whether a failed program has waited for its back-off, or need not wait for it."""
+def _has_no_back_off_to_await(status: Status) -> bool:
+    """Return whether a failed program would start now if it could, so that a move may follow."""
     # Its home has no room for it any more, so a retry there would not happen anyway.
     if status.state is State.UNSCHEDULABLE:
         return True
@@ -764,10 +774,14 @@ def keeps_home_while_down(
     if homes.lay_out(due, starts, hosts):
         return True
 
-    # The home has become full. A failed start that is not retried still tries no second home.
-    has_failed = any(slot.run and slot.run.phase is Phase.START_FAILED for slot in due)
-    if has_failed and not any(is_retried(slot, starts[slot.namespec]) for slot in due):
+    # The home has become full. If a start has failed there, and the master would retry none of the
+    # programs, the start of the application is over, and does not go on in a second home.
+    has_failed_start = any(slot.run and slot.run.phase is Phase.START_FAILED for slot in due)
+    is_any_retried = any(is_retried(slot, starts[slot.namespec]) for slot in due)
+    if has_failed_start and not is_any_retried:
         return True
+
+    # Otherwise it leaves the full home if another one has room.
     return not homes.choose_for_start(starts)
 
 

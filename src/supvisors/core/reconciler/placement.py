@@ -69,7 +69,7 @@ def obstacle(
     if name in failed_hosts:
         return Obstacle.FAILED
 
-    # A drain leaves a program running if it fits nowhere else, but nothing new starts on that host.
+    # A drain leaves a program running if it fits nowhere else, but a start avoids that host.
     if host.drain is not None and not _stays_when_drained(cluster, slot):
         return Obstacle.DRAINED
     if slot.occupants and slot.partner_on(cluster.node(name)):

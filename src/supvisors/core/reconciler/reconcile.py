@@ -37,7 +37,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     """Decide which programs of an application to start or stop, and on which hosts.
 
     Return the updated records, the commands to send, and the status of each program or replica.
-    If the caller is not the master, the result has only the statuses.
+    If the caller is not the master, the result only describes the slots, and has no commands.
     """
     # Steps 1 and 2: update the known runs, and adopt others. Each slot then gets its own status.
     draft = _first_draft(cluster, application, application.slots)

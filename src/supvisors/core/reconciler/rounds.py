@@ -108,6 +108,8 @@ def _is_down_on_purpose(application: Application, outcomes: Sequence[SlotOutcome
     if latest_halt(outcomes) is not None:
         return True
 
+    # A host was lost while the init job ran elsewhere, and the lost programs have waited for it.
+    # The call that records its completion starts them, and must not begin a round that repeats it.
     for before, outcome in zip(application.slots, outcomes, strict=True):
         was_running_job = before.rule.wait_exit and before.live_runs
         if was_running_job and outcome.own_status.reason is Reason.COMPLETED:
@@ -129,7 +131,7 @@ def _restart_or_halt(
     """Return the most important reason to restart or halt a whole application now, or None.
 
     Args:
-        is_down: it has no live process.
+        is_down: it has no live process, apart from those that `autostart` has just begun.
         is_interrupted: it is down, and neither halted nor between an init job and a program.
     """
     record = application.record

@@ -180,8 +180,8 @@ def _active_status(
 
     status = _starting_status(cluster, slot, run)
 
-    # A program in a crash loop counts as failed until it is ready. `gate.py` then lets the later
-    # programs start, except directly after a move.
+    # A program in a crash loop counts as failed until it is ready. It is then no longer in
+    # progress, and `gate.py` treats it like any other failed program, except directly after a move.
     if status.state is State.STARTING and run.is_retry:
         return replace(status, state=State.FAILED, reason=Reason.RETRYING, subject=run.address)
 
@@ -220,7 +220,7 @@ def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
     if cluster.now_s < deadline_s:
         return Status(State.STARTING, cause=run.cause, deadline_s=deadline_s)
 
-    # `within` counts from each spawn, so a process in a crash loop never becomes LATE by itself.
+    # `within` counts from each spawn, so in a crash loop the host never reports it as missed.
     if run.awaits_readiness and cluster.is_reporting(run.address):
         return Status(State.FAILED, Reason.NOT_READY, run.address, run.cause)
     return Status(State.FAILED, Reason.START_OVERDUE, run.address, run.cause)
@@ -235,7 +235,7 @@ def _host_concludes_start(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
     if run.phase is not Phase.PENDING and not run.awaits_readiness:
         return True
 
-    # The host also decides when a first process is LATE, because sd_notify can extend `within`.
+    # The host also times the readiness of a first process, because sd_notify can extend `within`.
     reported = slot.reported(run)
     return reported is not None and reported.execution == 1
 
@@ -384,7 +384,7 @@ def _next_run_status(cluster: Cluster, application: Application, slot: Slot) -> 
     # During a back-off the program is FAILED, unless no host fits. It is then UNSCHEDULABLE at
     # once, for two reasons. Each director times the back-off on its own clock, so they would
     # publish that state at different times. And a colocated application need not wait for a retry
-    # in a home that has no room; see `_is_past_back_off` in `moves.py`.
+    # in a home that has no room; see case 3 in `moves.py`.
     paused = _back_off_status(cluster, slot, attempt)
     if paused is not None:
         would_hide = paused.reason is Reason.BACK_OFF and status.state is State.UNSCHEDULABLE
