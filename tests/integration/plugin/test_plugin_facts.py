@@ -136,19 +136,20 @@ def test_fact_03_many_groups_stop_without_a_delay_per_group(host: LiveHost, prob
 ENTRIES = {
     "records": "tap.tap:Tap._on_state tap.tap:Tap._on_group_added tap.tap:Tap._on_group_removed",
     "stopping": "tap.tap:Tap._on_stopping assembly:Assembly._has_stopped_group",
-    "agent": "agent_program:AgentProgram._on_state agent_program:AgentProgram._on_tick",
-    "spawn": "agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
-    "causes": "causes:Causes.record_start causes:Causes.record_stop",
-    "runs": "tap.run_control:RunControl.admit_spawn tap.run_control:RunControl.observe "
-    "tap.run_control:RunControl.poll tap.run_control:RunControl.defers_exit "
-    "tap.run_control:RunControl.end",
-    "intents": "run_files:RunFiles.instructions",
-    "poll": "wake:Wakeups.shorten wake:Wakeups.at wake:Wakeups.soon",
+    "agent": "own_programs.agent_program:AgentProgram._on_state "
+    "own_programs.agent_program:AgentProgram._on_tick",
+    "spawn": "own_programs.agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
+    "causes": "control.causes:Causes.record_start control.causes:Causes.record_stop",
+    "runs": "control.run_control:RunControl.admit_spawn control.run_control:RunControl.observe "
+    "control.run_control:RunControl.poll control.run_control:RunControl.defers_exit "
+    "control.run_control:RunControl.end",
+    "intents": "recovery.run_files:RunFiles.instructions",
+    "poll": "main_loop.wake:Wakeups.shorten main_loop.wake:Wakeups.at main_loop.wake:Wakeups.soon",
     "connections": "tap.server:TapConnection._read tap.server:TapConnection._write",
     "listener": "tap.server:TapListener._accept",
     "list": "tap.tap:Tap.processes assembly:Assembly._hello",
     "lines": "assembly:Assembly._handle_agent_message rpc.forwarding:PendingCalls.handle_response",
-    "options": "config_hook:collect config_hook:add_agent_program",
+    "options": "config.config_hook:collect config.config_hook:add_agent_program",
 }
 
 
