@@ -520,7 +520,7 @@ def _is_ready_as_requested(wait: _Wait, outcome: SlotOutcome) -> bool:
     if outcome.status.reason in (Reason.NONE, Reason.COMPLETED):
         return True
 
-    # Any other reason says why it could not be replaced, which concerns only the request that
+    # Any other reason is why it could not be replaced, which concerns only the request that
     # wanted that. A pending rolling restart hides the drain as the cause of a program's status.
     is_on_drained_host = wait.request.action == "drain" and _runs_on(outcome, wait.request.names[0])
     return not is_on_drained_host and not _is_caused_by(wait, outcome)

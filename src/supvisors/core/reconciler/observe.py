@@ -187,7 +187,7 @@ def _with_report(cluster: Cluster, record: RunRecord, reported: Run) -> RunRecor
 
 
 def _progress(run: Run | RunRecord) -> tuple[int, bool, bool]:
-    """Return a value that only rises during the life of a run."""
+    """Return a value that only rises as a run proceeds."""
     return _PROGRESS.get(run.phase, _ENDING), not run.is_alive, _has_been_ready(run)
 
 

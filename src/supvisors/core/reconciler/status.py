@@ -442,7 +442,7 @@ def _back_off_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status |
 def _unplaced_status(
     cluster: Cluster, application: Application, slot: Slot, attempt: Attempt
 ) -> Status:
-    """Return the status of a program that no host fits, which says why."""
+    """Return the status of a program that no host fits, with the reason."""
     only_host = local_host(cluster, application, slot, attempt.cause)
     host_by_obstacle = {
         obstacle(cluster, slot, name, attempt.failed_hosts): name
