@@ -202,12 +202,15 @@ class ClusterView:
 class JobStatus:
     """A scheduled job. `next_s` is its next due time in POSIX seconds, or 0 if it is suspended.
 
-    `error` is the host's explanation if the latest run has failed.
+    Attributes:
+        error: the host's explanation if the latest run has failed.
+        overdue_on: the host of a run that has continued past the next due time, otherwise ''.
     """
 
     record: JobRecord
     next_s: int
     error: str = ""
+    overdue_on: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,6 +30,7 @@ from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.notify_socket import VARIABLES
 from supvisors.plugin.control.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.logs.log_reading import LogPiece
 from supvisors.plugin.update.group_update import GroupUpdate
 from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
@@ -220,6 +221,11 @@ class SupervisorActions:
                 return json.dumps(log.read(count, offset, file_id), ensure_ascii=False)
             return log.read(count, -count, 0).text
         except OSError as error:
+            # Supervisor creates the log at the first start, for which a job may wait for a month.
+            if error.errno == errno.ENOENT and not hooks.process.laststart:
+                nothing = LogPiece(text="", offset=0, file_id=0, more=False, gap=False)
+                return json.dumps(nothing) if position else nothing.text
+
             text = f"{log.path}: {error.strerror}"
             if error.errno == errno.EINVAL:
                 fix = f"set {channel}_logfile to a regular file, and run 'supervisorctl update'"

@@ -73,12 +73,15 @@ numprocs = 2
 process_name = report%(process_num)d
 startsecs = 0
 schedule = 0 0 29 2 *
+stdout_logfile = %(here)s/%(group_name)s-%(process_num)d.log
+redirect_stderr = true
 """
     with managed(tmp_path, "<root/>", QUICK, programs) as hosts:
         hosts.start()
         wait_for(lambda: any(job["next_ms"] for job in hosts.status("alpha")["jobs"]), hosts.logs)
         conf = hosts.by_name["alpha"].conf
         for command in (
+            "tail cron",  # which has no log yet
             "start shop:report0",
             "move shop gamma",
             "restart shop:*",
@@ -91,6 +94,7 @@ schedule = 0 0 29 2 *
             done = run(*command.split(), "-c", conf)
             assert done.returncode == 0, done.stderr
         assert (tmp_path / "runs").read_text() == "shop\n"
+        assert hosts.status("alpha")["application_copies"]["cron"] == {"running": 0, "expected": 0}
         assert "scheduled job" in run("move", "shop:report0", "beta", "-c", conf).stderr
         assert_mentions(run("rules", "show", "-c", conf).stdout, "SOURCE", "supervisord.conf:")
 

@@ -147,9 +147,9 @@ class _Expectation:
         if name in (AGENT, HTTP_SERVER):
             return sum(each.address in self._up for each in reports)
 
-        # The cluster does not keep an unmanaged program or an init job running.
+        # The cluster does not keep an unmanaged program, an init job or a scheduled job running.
         rule = self._rules.process(info.group, info.name)
-        if not self._rules.is_managed(info.group) or rule.wait_exit:
+        if not self._rules.is_managed(info.group) or rule.wait_exit or rule.schedule:
             return None
 
         # An operator has stopped it, or has scaled its program down.

@@ -50,6 +50,8 @@ def drain(
     Programs that have rules are stopped on the host and then started on another. A colocated
     application moves as a whole. Programs without rules are not affected.
 
+    A scheduled job finishes its run first, and its colocated application moves after that.
+
     A program keeps running on the host if no other host can run it, if it is disabled, or if its
     rule requires a copy on every host. The command lists these programs and exits with status 1.
 

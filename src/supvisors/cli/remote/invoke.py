@@ -88,7 +88,14 @@ def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
         plans = agent.with_timeout(POLL_TIMEOUT_S).get_plans()
     except CommandError:
         return []  # a lasting problem also fails the main call
-    return [
-        "; ".join([plan_line(plan), *map(printable, plan["waits"])])
-        for plan in filter(plan_filter, plans)
-    ]
+
+    lines = []
+    for plan in filter(plan_filter, plans):
+        waits = list(map(printable, plan["waits"]))
+
+        # A drain that waits for a scheduled job is not starting anything yet.
+        if plan["cause"] == "drain" and waits and not plan["active"]:
+            lines += waits
+        else:
+            lines.append("; ".join([plan_line(plan), *waits]))
+    return lines

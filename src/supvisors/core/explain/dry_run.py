@@ -318,8 +318,8 @@ class _Simulation:
                 yield from application.slots
 
     def running(self) -> set[str]:
-        """Return the managed programs that run on some host, except init jobs."""
-        slots = (slot for slot in self.managed_slots() if not slot.rule.wait_exit)
+        """Return the managed programs that run on some host, except init and scheduled jobs."""
+        slots = (s for s in self.managed_slots() if not s.rule.wait_exit and not s.rule.schedule)
         return {slot.namespec for slot in slots if self._hosts_of(slot)}
 
     def run(self, is_affected: Callable[[Status], bool]) -> DryRunOutcome:
@@ -507,7 +507,7 @@ def _after_success(slot: Slot, run: Run) -> Run:
     """Return the state that a simulated process has after its start or stop has succeeded."""
     if run.phase not in ACTIVE_PHASES:
         return replace(run, is_alive=False) if run.is_alive else run
-    if slot.rule.wait_exit:
+    if slot.rule.wait_exit or slot.rule.schedule:
         return replace(run, phase=Phase.COMPLETED, is_alive=False, has_started=True)
     if run.health is HealthState.WAITING or (run.awaits_readiness and not run.health):
         run = replace(run, health=HealthState.READY, health_reason="", awaits_readiness=False)

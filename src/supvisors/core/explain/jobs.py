@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from supvisors.core.findings import Finding, ProblemCause, action
+from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.protocol.records import JobResult
 from supvisors.core.view import JobStatus
 from supvisors.domain.model import HealthLevel
@@ -35,26 +35,43 @@ def _last_run(status: JobStatus) -> str:
 
 
 def job_findings(jobs: Iterable[JobStatus], now_s: int) -> Iterator[Finding]:
-    """Yield a finding for each job that has failed since its last success, or that cannot run."""
-    for status in (each for each in jobs if each.next_s):
-        name = status.record.namespec
-        if status.record.has_failed:
-            reason = _last_run(status)
-            hint = f"see 'supvisors tail {name}'; 'supvisors start {name}' runs it now"
-            warning = Notice("job_failed", f"the scheduled job {name} has failed: {reason}", hint)
-        elif status.record.due_s > now_s + CLOCK_ERROR_MAX_S:
-            reason = f"a clock was set back, so it does not run before {time_text(status.next_s)}"
-            hint = "correct the clocks. If they are right now, change the schedule to reset it"
-            warning = Notice("job_delayed", f"{name} is delayed: {reason}", hint)
-        else:
-            continue
+    """Yield a finding for each job that hangs, has failed since its last success, or cannot run."""
+    for status in jobs:
+        is_suspended = not status.next_s
+        if not is_suspended and (finding := _finding(status, now_s)):
+            yield finding
 
-        yield Finding(
-            warning,
-            ProblemCause.PROCESS_FAILED,
-            f"process:{name}",
-            f"{name} has not run as scheduled",
-            reason,
-            HealthLevel.DEGRADED,
-            (action(f"Run {name} now", "start_programs", name=name),),
-        )
+
+def _finding(status: JobStatus, now_s: int) -> Finding | None:
+    job = status.record
+    name = job.namespec
+    actions: tuple[Action, ...] = (action(f"Run {name} now", "start_programs", name=name),)
+
+    if status.overdue_on:
+        title = f"{name} is still running"
+        reason = f"its run on {status.overdue_on} had not ended when the next one was due"
+        hint = f"see 'supvisors tail {name}'. If it hangs, 'supvisors restart {name}' runs it again"
+        warning = Notice("job_overdue", f"the scheduled job {title}: {reason}", hint)
+        actions = (action(f"Restart {name}", "restart_programs", name=name),)
+    elif job.has_failed:
+        title = f"{name} has {'failed' if job.result is JobResult.FAILED else 'not completed'}"
+        reason = _last_run(status)
+        hint = f"see 'supvisors tail {name}'; 'supvisors start {name}' runs it now"
+        warning = Notice("job_failed", f"the scheduled job {title}: {reason}", hint)
+    elif job.due_s > now_s + CLOCK_ERROR_MAX_S:
+        title = f"{name} is delayed"
+        reason = f"a clock was set back, so it does not run before {time_text(status.next_s)}"
+        hint = "correct the clocks. If they are right now, change the schedule to reset it"
+        warning = Notice("job_delayed", f"{title}: {reason}", hint)
+    else:
+        return None
+
+    return Finding(
+        warning,
+        ProblemCause.PROCESS_FAILED,
+        subject=f"process:{name}",
+        title=title,
+        reason=reason,
+        impact=HealthLevel.DEGRADED,
+        actions=actions,
+    )

@@ -125,7 +125,11 @@ class Plans:
                 del self._plans[plan.cause, plan.application]
                 self._log_end(plan)
             elif not plan.who:
-                names = sorted({namespec for _, namespec, _ in plan.slots})
+                # A drain only waits for a scheduled job, and neither starts nor stops it.
+                moved = (each for each in plan.slots.values() if not _is_awaited_job(each))
+                names = sorted({each.slot.namespec for each in moved})
+                if not names:
+                    continue
                 plan.who = plan.application or ", ".join(names[:NAMES_MAX])
                 plan.action = _action_of(plan.slots.values())
                 self._note("a plan begins", plan, code="plan_began")
@@ -210,7 +214,7 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
 
 
 def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
-    """Yield the readiness checks, entries of `requires` and self-fencing that a plan waits for."""
+    """Yield the checks, entries of `requires`, self-fencing and jobs that a plan waits for."""
     for key in sorted(plan.slots):
         slot = plan.slots[key].slot
         status = plan.slots[key].status
@@ -219,8 +223,15 @@ def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
             yield f"{name} requires {status.subject}, which {describe_entry(status.subject)}"
         elif status.reason is Reason.FENCING:
             yield f"{name} waits until self-fencing has stopped it on {status.subject}"
+        elif _is_awaited_job(plan.slots[key]):
+            hint = texts.STOP_JOB.format(subject=name, application=name.partition(":")[0])
+            yield f"the scheduled job {name} is still running on {status.cause.address}; {hint}"
         elif status.state is State.STARTING and (check := texts.awaited_check(slot)):
             yield f"{name} waits for {check}"
+
+
+def _is_awaited_job(outcome: SlotOutcome) -> bool:
+    return outcome.status.reason is Reason.RUNNING_JOB and bool(outcome.slot.rule.schedule)
 
 
 def _is_active(outcome: SlotOutcome) -> bool:

@@ -199,6 +199,11 @@ _KEEPS_TRYING: Final = (
     f"{_ERRORS}. Once it is fixed, it starts by itself. 'supvisors start {{name}}' tries at once, "
     "and 'supvisors stop {name}' ends the attempts"
 )
+#: How to end the run of the scheduled job `subject` without losing its later runs.
+STOP_JOB: Final = (
+    "to end it now, run 'supvisors stop {subject}', and then 'supvisors start {application}' to "
+    "resume its schedule"
+)
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -256,6 +261,10 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     (State.OUTDATED, Reason.APPLICATION_MOVES): (
         "it runs on {host} until its whole application moves ({cause})",
         "",
+    ),
+    (State.OUTDATED, Reason.RUNNING_JOB): (
+        "it runs on {host} until the scheduled job {subject} has ended ({cause})",
+        STOP_JOB,
     ),
     (State.OUTDATED, Reason.HOST_UNREACHABLE): (
         "it keeps running on {host} until {subject} reports ({cause})",
@@ -463,6 +472,8 @@ def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
         return _FENCED
     if reason is Reason.NOT_REQUESTED and run is not None:
         return _NOT_STARTED if run.phase is Phase.START_FAILED else _ENDED
+    if reason is Reason.RUNNING_JOB and slot.rule.schedule:
+        return "it finishes its run on {host} ({cause})"
     if _is_excluded(cluster, outcome):
         return _EXCLUDED
     if reason is Reason.PROGRAM_REMOVED and slot.is_omitted:

@@ -278,9 +278,9 @@ class WaitingRequests:
         if action in _MOVES:
             return self._has_move_settled(outcome)
 
-        # A drain also waits for a duplicate that is stopping, and for a scheduled job that runs.
+        # A drain also waits for a duplicate that is stopping.
         if action == "drain" and state is State.READY:
-            ending = (each for each in slot.live_runs if slot.rule.schedule or not each.is_active)
+            ending = (each for each in slot.live_runs if not each.is_active)
             return not any(map(self._is_reachable, ending))
 
         # The start of an init job by name does not wait for the job's end.

@@ -11,11 +11,19 @@ from itertools import islice, takewhile
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.control_loop.jobs import is_due, was_rejected
+from supvisors.core.control_loop.jobs import is_due, is_requested, was_made, was_rejected
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
-from supvisors.core.protocol.records import Cause, CauseKind, JobRecord, JobResult, Key
-from supvisors.core.reconciler.model import Slot, SlotOutcome, State
+from supvisors.core.protocol.records import (
+    NO_CAUSE,
+    Cause,
+    CauseKind,
+    JobRecord,
+    JobResult,
+    Key,
+    RunRecord,
+)
+from supvisors.core.reconciler.model import IN_PROGRESS, Slot, SlotOutcome, State
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.view import JobStatus
@@ -25,6 +33,10 @@ from supvisors.domain.schedule import due_times_s, next_due_s, time_text
 
 #: After a long outage, one tick examines at most this many due times of a job.
 TIMES_PER_TICK_MAX: Final = 2000
+#: A due time that falls into a stop shorter than this, as in a deployment, is made up afterwards.
+SHORT_STOP_S: Final = 600
+#: A run that would begin later than this after its due time is one that is being made up.
+ON_TIME_S: Final = 5
 
 _RESULTS: Final = {
     Phase.COMPLETED: JobResult.SUCCEEDED,
@@ -58,23 +70,33 @@ class Scheduler:
 
     def statuses(self) -> tuple[JobStatus, ...]:
         """Return the status of each job, sorted by namespec."""
-        found = []
-        for slot in self._jobs():
-            job = self._slots.record(application_of(slot.namespec)).job(slot.namespec)
-            is_active = job.due_s and not self._is_suspended(slot)
+        return tuple(map(self._status, self._jobs()))
+
+    def _status(self, slot: Slot) -> JobStatus:
+        job = self._slots.record(application_of(slot.namespec)).job(slot.namespec)
+
+        next_s = 0
+        if job.due_s and not self._is_stopped(slot) and not _is_switched_off(slot):
             next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
-            run = slot.reported(slot.run) if slot.run and job.result is JobResult.FAILED else None
-            found.append(JobStatus(job, next_s if is_active else 0, run.error if run else ""))
-        return tuple(found)
+
+        error = ""
+        if slot.run and job.result is JobResult.FAILED and (reported := slot.reported(slot.run)):
+            error = reported.error
+
+        overdue = (run.address for run in slot.live_runs if _identity(run) == job.overdue_run)
+        return JobStatus(job, next_s, error, overdue_on=next(overdue, ""))
 
     def advance(self) -> None:
         """As the master, record the runs that have ended, and request those that are due."""
+        now_s = self._clock.wall_ns // NS_PER_S
         slots = self._jobs()
         names = {slot.namespec for slot in slots}
         for slot in slots:
             record = self._slots.record(application_of(slot.namespec))
             before = record.job(slot.namespec)
-            job = self._with_due_times(self._with_result(before, slot), slot)
+            job = self._with_result(before, slot, now_s)
+            job = self._with_stop(job, slot, now_s)
+            job = self._with_due_times(job, slot, now_s)
             if job != before:
                 others = (each for each in record.jobs if each is not before)
                 kept = tuple(each for each in others if each.namespec in names)
@@ -85,25 +107,33 @@ class Scheduler:
         outcomes = filter(None, map(self._loop.get, sorted(self._keys)))
         return [each.slot for each in outcomes if each.slot.candidates or each.slot.live_runs]
 
-    def _is_suspended(self, slot: Slot) -> bool:
+    def _is_stopped(self, slot: Slot) -> bool:
         """Return whether an operator has stopped a job, or all services of its application."""
         members = self._loop.samples(application_of(slot.namespec))
         services = [o for o in members if o.slot.rule.keeps_running and not o.slot.completed_run]
         is_stopped = bool(services) and all(each.status.state in _STOPPED for each in services)
-        return is_stopped or slot.desired.is_unwanted or slot.desired.is_disabled
+        return is_stopped or slot.desired.is_stopped
 
-    def _with_result(self, job: JobRecord, slot: Slot) -> JobRecord:
+    def _is_application_starting(self, slot: Slot) -> bool:
+        """Return whether a required program of a job's colocated application is on its way."""
+        for outcome in self._loop.samples(application_of(slot.namespec)):
+            is_starting = outcome.status.state in IN_PROGRESS and not outcome.status.is_ending
+            if is_starting and outcome.slot.rule.required and outcome.slot.home is not None:
+                return True
+        return False
+
+    def _with_result(self, job: JobRecord, slot: Slot, now_s: int) -> JobRecord:
         run = slot.run
         if run is None or run.is_alive or was_rejected(self._slots.cluster(may_act=True), slot):
             return job
 
         # A lost host can return with the real result.
-        ended = f"{run.address} {run.incarnation} {run.run_id} {run.is_presumed}"
+        ended = f"{_identity(run)} {run.is_presumed}"
         if ended == job.ended_run or not job.due_s:  # the first may date from another rule
             return replace(job, ended_run=ended)
 
         result = _RESULTS.get(run.phase, JobResult.INTERRUPTED)
-        has_failed = result in (JobResult.FAILED, JobResult.INTERRUPTED)
+        has_failed = result is not JobResult.SUCCEEDED
         if has_failed:
             facts = ("process", job.namespec), ("address", run.address), ("result", result.value)
             self._outbox.note("a scheduled job has failed", *facts, level="warn", code="job_failed")
@@ -113,12 +143,31 @@ class Scheduler:
             ended_run=ended,
             result=result,
             address=run.address,
-            ended_s=self._clock.wall_ns // NS_PER_S,
-            has_failed=has_failed or (job.has_failed and result is JobResult.STOPPED),
+            ended_s=now_s,
+            has_failed=has_failed,
         )
 
-    def _with_due_times(self, job: JobRecord, slot: Slot) -> JobRecord:
-        now_s = self._clock.wall_ns // NS_PER_S
+    def _with_stop(self, job: JobRecord, slot: Slot, now_s: int) -> JobRecord:
+        """Record the beginning or the end of a stop. Its due times are left for that end."""
+        cluster = self._slots.cluster(may_act=True)
+
+        if self._is_stopped(slot):
+            # The stop has overtaken the start for the last due time, which thus falls into it.
+            is_latest = job.start.timestamp > 0 and job.start.count == job.due_s
+            if is_latest and not was_made(cluster, slot, job.start):
+                job = replace(job, start=NO_CAUSE, due_s=job.due_s - 1)
+            return replace(job, stopped_s=job.stopped_s or now_s)
+
+        if not job.stopped_s:
+            return job
+
+        # Nothing is made up after a long stop, or if an operator has run the job instead.
+        is_long = now_s - job.stopped_s >= SHORT_STOP_S
+        if is_long or is_requested(cluster, slot) or _has_run_by_command(job, slot):
+            job = replace(job, due_s=max(job.due_s, now_s))
+        return replace(job, stopped_s=0)
+
+    def _with_due_times(self, job: JobRecord, slot: Slot, now_s: int) -> JobRecord:
         rule = slot.rule
 
         # A new or changed schedule counts from now.
@@ -127,18 +176,26 @@ class Scheduler:
 
         if not 0 < next_due_s(rule.schedule, rule.timezone, job.due_s) <= now_s:
             return job
+        if _is_switched_off(slot):
+            return replace(job, due_s=now_s)
+        if job.stopped_s:
+            return job
 
         times_s = due_times_s(rule.schedule, rule.timezone, job.due_s)
         passed_s = list(takewhile(lambda s: s <= now_s, islice(times_s, TIMES_PER_TICK_MAX)))
         *missed_s, latest_s = passed_s
 
-        if self._is_suspended(slot):
-            return replace(job, due_s=now_s)
         if len(passed_s) == TIMES_PER_TICK_MAX:
             return self._skip(replace(job, due_s=missed_s[-1]), missed_s, "a later one is due")
 
+        # A run that is made up after a boot or a deployment would always find the database of its
+        # application still starting. It is late anyway, so it waits, at most until the next is due.
+        if now_s - latest_s > ON_TIME_S and self._is_application_starting(slot):
+            return job
+
         job = replace(job, due_s=latest_s)
         if slot.live_runs:
+            job = replace(job, overdue_run=_identity(slot.live_runs[0]))
             return self._skip(job, passed_s, "the previous run has not ended")
         if is_due(self._slots.cluster(may_act=True), slot, job.start):
             missed_s.insert(0, job.start.count)
@@ -161,3 +218,25 @@ class Scheduler:
                 code="job_skipped",
             )
         return replace(job, skipped=job.skipped + len(times_s))
+
+
+def _identity(run: RunRecord) -> str:
+    return f"{run.address} {run.incarnation} {run.run_id}"
+
+
+def _is_switched_off(slot: Slot) -> bool:
+    """Return whether a job is disabled or scaled away. Unlike a stop, that drops its due times."""
+    return slot.desired.is_disabled or slot.desired.is_surplus
+
+
+def _has_run_by_command(job: JobRecord, slot: Slot) -> bool:
+    """Return whether an operator's run of a job continues, or has ended after its next due time."""
+    run = slot.run
+    if run is None or run.cause.kind is CauseKind.SCHEDULE:
+        return False
+    if run.is_active:
+        return True
+
+    has_finished = job.result in (JobResult.SUCCEEDED, JobResult.FAILED)
+    missed_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
+    return has_finished and job.ended_s >= missed_s

@@ -406,7 +406,9 @@ class JobRecord:
         start: the latest start for a due time.
         skipped: how many due times have had no run, except while the job was suspended.
         ended_run: identifies the run that `result`, `address` and `ended_s` describe.
-        has_failed: a run has failed or was interrupted, and none has succeeded since.
+        has_failed: a run has failed, was stopped or was interrupted, and none has succeeded since.
+        overdue_run: identifies the last run that had not ended at the next due time.
+        stopped_s: when the master noticed the stop of the job or its application, while it lasts.
     """
 
     namespec: str
@@ -419,6 +421,8 @@ class JobRecord:
     address: NameOrEmpty = ""
     ended_s: PosixSeconds = 0
     has_failed: bool = False
+    overdue_run: str = ""
+    stopped_s: PosixSeconds = 0
 
 
 @immutable

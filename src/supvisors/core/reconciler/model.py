@@ -348,6 +348,7 @@ class Application:
         earlier_application: one whose automatic start or `start --all` must finish first; or,
             while the cluster ends or `stop --all` applies, one that must stop first. Otherwise ''.
         moving_application: another one that a drain is moving right now, otherwise ''.
+        running_jobs: its scheduled jobs that have a live run. They are not among its `slots`.
     """
 
     record: ApplicationRecord
@@ -356,6 +357,7 @@ class Application:
     is_managed: bool = True
     earlier_application: str = ""
     moving_application: str = ""
+    running_jobs: tuple[Slot, ...] = ()
 
 
 class State(StrEnum):
@@ -433,6 +435,8 @@ class Reason(StrEnum):
     START_REJECTED = "start_rejected"
     APPLICATION_RESTARTS = "application_restarts"
     APPLICATION_MOVES = "application_moves"
+    #: `subject` is the scheduled job for whose end a drain waits.
+    RUNNING_JOB = "running_job"
     #: `subject` is the only host that the strategy LOCAL allows, otherwise ''.
     NO_HOST_FITS = "no_host_fits"
     #: `subject` is the host that has too many pending runs, or '' for the cluster.

@@ -27,6 +27,7 @@ Some programs of a colocated application follow the others:
 A reason is not enough. Nothing moves that could not start again: it must have a next host, must not
 be disabled, and must have its `requires` met. Case 3 also waits while an operator has stopped a
 required program, and case 5 does not repeat an init job that has only just completed.
+The drain of a colocated application waits for a scheduled job that runs on the drained host.
 
 Three things change the host of a program without being moves. If it is down anyway, as after a
 crash or the loss of its host, `attempts.py` chooses where it starts. If it runs twice,
@@ -600,7 +601,33 @@ class Moves:
         ]
         if postponed:
             return min(postponed, key=lambda each: (each.state is State.OUTDATED, each.reason))
+
+        if job := self._awaited_job(cause):
+            return Status(State.OUTDATED, Reason.RUNNING_JOB, job, cause)
         return Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
+
+    def _awaited_job(self, cause: Cause) -> str:
+        """Return a scheduled job that must end before a drain moves the application, or ''.
+
+        A backup may be reading from the database of its application on 127.0.0.1.
+        """
+        if cause.kind is not CauseKind.DRAIN:
+            return ""
+
+        # A supervisord that has died or hangs would never report the end of the job.
+        host = self._cluster.host(cause.address)
+        if host.is_abandoned or host.is_stalled:
+            return ""
+
+        # A web server that has crashed cannot start on the drained host. It must not stay down for
+        # the hours that a backup may take.
+        if any(_has_just_gone_down(outcome) for outcome in self._outcomes):
+            return ""
+
+        for job in self._application.running_jobs:
+            if any(drain_of(self._cluster, run) for run in job.live_runs):
+                return job.namespec
+        return ""
 
     def _latest_cause_of_programs(self, active: Sequence[tuple[Slot, RunRecord]]) -> Cause | None:
         """Return the latest cause for which one of the active runs must leave the home, or None."""
@@ -716,6 +743,13 @@ def _may_work(outcome: SlotOutcome) -> bool:
 
     has_failed = slot.run is not None and has_failed_on_host(slot, slot.run)
     return outcome.own_status.state in IN_PROGRESS and not has_failed and not slot.unmet
+
+
+def _has_just_gone_down(outcome: SlotOutcome) -> bool:
+    """Return whether a program that was working, and not in a crash loop, has no host to start."""
+    run = outcome.slot.run
+    was_working = run is not None and run.has_started and not run.is_retry
+    return was_working and outcome.own_status.state is State.UNSCHEDULABLE
 
 
 def _runs_in_next_round(outcome: SlotOutcome) -> bool:

@@ -48,7 +48,10 @@ METRICS: Final = {
     "is_master": ("", "1 if this host is the master, otherwise 0."),
     "warnings": ("", "Number of warnings that 'supvisors status' shows on this host."),
     "conflicts": ("", "Number of processes that run on more hosts than their rules allow."),
-    "job_failed": ("process", "1 from a failed run of a scheduled job until one succeeds."),
+    "job_failed": (
+        "process",
+        "1 from a failed or killed run of a scheduled job until one succeeds.",
+    ),
     "job_next_timestamp_seconds": (
         "process",
         "When a scheduled job is next due, or 0 if suspended.",
