@@ -96,6 +96,13 @@ def test_progress_names_the_check_that_a_start_waits_for(tmp_path: Path) -> None
     assert f"starting web:db; {check}\n" in shown(Slow(*[waiting] * 3), tmp_path)
 
 
+@pytest.mark.slow
+def test_progress_of_a_drain_names_only_the_job_that_it_waits_for(tmp_path: Path) -> None:
+    job = "the scheduled job web:backup is still running on beta"
+    waiting = [plan("", "web:db") | {"active": [], "cause": "drain", "waits": [job]}]
+    assert shown(Slow(*[waiting] * 3), tmp_path).splitlines()[-1] == job
+
+
 def test_other_plans_are_not_shown(tmp_path: Path) -> None:
     assert shown(Slow([plan("web:db")]), tmp_path, lambda _plan: False) == GENERAL
 

@@ -94,7 +94,7 @@ def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
         waits = list(map(printable, plan["waits"]))
 
         # A drain that waits for a scheduled job is not starting anything yet.
-        if plan["cause"] == "drain" and waits and not plan["active"]:
+        if waits and not plan["active"] and plan["cause"] == "drain":
             lines += waits
         else:
             lines.append("; ".join([plan_line(plan), *waits]))
