@@ -20,6 +20,7 @@ import zmq
 from supvisors import __version__
 from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
+from supvisors.agent.handlers.control import HTTP_SERVER
 from supvisors.agent.handlers.queries import cluster_summary, metrics
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.machine.own_machine import OwnMachine
@@ -30,6 +31,7 @@ from supvisors.agent.network.peers import PeerBus
 from supvisors.agent.serving.alarms import Alarms
 from supvisors.agent.serving.command_runner import CommandRunner, Invocation
 from supvisors.agent.serving.control_socket import ControlSocket, command_log_fields
+from supvisors.agent.serving.http_watch import PROBE_PERIOD_S, HttpWatch
 from supvisors.agent.serving.router import Router
 from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.agent.stored_rules.section_rules import SectionWatch
@@ -196,6 +198,11 @@ class Agent:
             metrics=self._metrics,
             write_log=self._perform,
         )
+        self._http_watch = HttpWatch(
+            call=self._control_socket.call_http_server,
+            is_connected=self._control_socket.has_client,
+            is_running=self._is_http_server_running,
+        )
         self._commands = CommandRunner(
             self._command_context, self.handle, self._control_socket.call_http_server, records
         )
@@ -299,6 +306,7 @@ class Agent:
         self._link.start(self._name(), self._on_tap_input)
         if control_socket_path is not None:
             await self._control_socket.open(control_socket_path)
+            self._probe_http_server()
 
     def _on_table_saved(self, is_saved: bool) -> None:
         """Report to the core whether the table that assigns programs to hosts was saved to disk.
@@ -504,6 +512,15 @@ class Agent:
         self._link.ping()
         self._loop.call_later(HEARTBEAT_PERIOD_S, self._send_heartbeat)
 
+    def _probe_http_server(self) -> None:
+        self._http_watch.probe()
+        self._loop.call_later(PROBE_PERIOD_S, self._probe_http_server)
+
+    def _is_http_server_running(self) -> bool:
+        reports = self._core.infos(HTTP_SERVER)
+        name = self._name()
+        return any(e.address == name and e.info.state is ProcessState.RUNNING for e in reports)
+
     def _on_tap_input(self, input_: ProcessListLoaded | TapRecord) -> None:
         self._is_last_to_stop |= _is_own_stop(input_)
         self.handle(input_)
@@ -545,6 +562,7 @@ class Agent:
             *self._peers.host_warnings(),
             *self._router.host_warnings(),
             *self._control_socket.warnings,
+            *self._http_watch.warnings(),
             *self._link.status.warnings,
             *(self._checks.warnings() if self._checks is not None else ()),
             *(self._state_lock.warnings() if self._state_lock is not None else ()),

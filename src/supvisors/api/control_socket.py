@@ -19,8 +19,10 @@ UNAVAILABLE: Final = "UNAVAILABLE"
 #: The fault of a command that was applied but could not be saved. It is Supervisor's code for
 #: "no error", because an XML-RPC result of `true` has no place for a warning.
 NOT_SAVED: Final = "SUCCESS"
-#: The only method that is not a public command. It returns `AgentMetrics`.
+#: The only method of the agent that is not a public command. It returns `AgentMetrics`.
 GET_METRICS: Final = "get_metrics"
+#: Makes the HTTP server send a request to its own port. It returns why that has failed, or ''.
+PROBE_HTTP: Final = "probe_http"
 
 
 class ControlRequest(msgspec.Struct, frozen=True, tag="call"):

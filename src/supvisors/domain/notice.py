@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Final
+
+#: The code of the only warning about a host itself that affects the health status.
+HTTP_NOT_ANSWERING: Final = "http_not_answering"
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ bytes, and only the response is a pickle.
 
 from __future__ import annotations
 
+import array  # noqa: F401 - `socket.send_fds` may import it, and `imports.py` needs that function
 import asyncio
 import contextlib
 import os

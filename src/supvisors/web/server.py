@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import importlib
 import os
 import pwd
 import signal
@@ -20,7 +19,7 @@ from typing import Final
 from starlette.routing import WebSocketRoute
 
 from supvisors import __version__
-from supvisors.api.control_socket import ClusterSummary, ControlRequest
+from supvisors.api.control_socket import PROBE_HTTP, ClusterSummary, ControlRequest
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
 from supvisors.daemon.log import Log
@@ -35,6 +34,8 @@ from supvisors.web.http.access import AccessControl
 from supvisors.web.http.app import Handler, HttpApp, HttpRoute
 from supvisors.web.http.certificate import Certificate
 from supvisors.web.http.listener import HttpListener
+from supvisors.web.http.probe import probe
+from supvisors.web.imports import HelperFinder
 from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.events import EventRoutes
@@ -51,12 +52,6 @@ TICK_S: Final = 1.0
 #: At shutdown, the time to receive the last events, and again to send the `end` messages.
 SHUTDOWN_GRACE_S: Final = 0.1
 SHUTDOWN_STEPS: Final = 20
-#: The modules that are otherwise imported on first use, when `http_user` may not read their files.
-LATE_IMPORTS: Final = (
-    "concurrent.futures.thread",
-    "encodings.idna",
-    "prometheus_client.core",
-)
 
 
 class HttpServer:
@@ -98,11 +93,11 @@ class HttpServer:
         self._sender = StreamSender(self._access, log)
         self._dropped_connections: Counter[str] = Counter()
         self._stop_requested = asyncio.Event()
+        self._listening: socket.socket | None = None
 
     def become(self, user: pwd.struct_passwd, port: socket.socket | None) -> None:
         """Give up the rights of root before `serve`; raise `ConfigError` if that is forbidden."""
-        for module in LATE_IMPORTS:
-            importlib.import_module(module)
+        finder = HelperFinder(self._privileges)
         gc.freeze()  # a collection would copy the pages that the helper shares
         try:
             self._privileges.drop(user, port)
@@ -112,6 +107,7 @@ class HttpServer:
             problem = f"the HTTP server cannot change to this user ({error.strerror})"
             hint = "Give supervisord the capabilities SETUID and SETGID, or remove the option"
             raise self._section.error("http_user", problem, hint) from error
+        finder.install()
         self._log.write("info", "changed the user", [("user", user.pw_name)])
 
     async def serve(self, port: socket.socket | None, supervisord_pid: int) -> None:
@@ -147,6 +143,7 @@ class HttpServer:
         self._log.write(
             "info", "HTTP server ready", [("version", __version__), ("url", settings.url)]
         )
+        self._listening = listening
         await listener.run(listening)
 
     def _app(self) -> HttpApp:
@@ -197,6 +194,10 @@ class HttpServer:
                 if self._retry.warnings:  # the link could lead to another process on our port
                     raise HttpError("FAILED", str(self._retry.warnings[0]))
                 return self._access.make_link(user, Role(role))
+            case method, [] if method == PROBE_HTTP:
+                if self._listening is None:  # `_retry` has its own warning
+                    return ""
+                return await probe(self._listening, has_tls=self._certificate.context is not None)
             case "get_hooks", []:
                 return self._hooks.describe()
             case "test_hook", [str(name)]:

@@ -31,8 +31,8 @@ OPTIONAL = re.compile(
     r"|signal\.pidfd_send_signal|select\.EPOLLEXCLUSIVE|mmap\.MADV_FREE|fcntl\.F_(.*SEAL|OFD).*"
     r"|socket\.(TCP_NOTSENT_LOWAT|TCP_USER_TIMEOUT|SO_INCOMING_CPU|IPPROTO_MPTCP)"
 )
-#: The optional names that the sources use, all with a fallback that the live test exercises.
-WITH_FALLBACK = {"os.pidfd_open", "os.sched_getscheduler"}
+#: The optional names that the sources use, all with a fallback that a test exercises.
+WITH_FALLBACK = {"os.memfd_create", "os.pidfd_open", "os.sched_getscheduler"}
 
 SITECUSTOMIZE = f"""
 import re, sys

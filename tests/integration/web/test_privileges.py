@@ -2,17 +2,28 @@
 
 from __future__ import annotations
 
+import json
 import os
 import pwd
-import sys
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from supvisors.api.roles import Role
-from tests.support.live.harness import alive, wait_for
-from tests.support.web.harness import PROGRAMS, Host, make_certificate, receiving, until
+from supvisors.web.routes.service import ASSETS
+from tests.support.live.harness import TIMEOUT_S, alive, wait_for
+from tests.support.web.connections import opened
+from tests.support.web.harness import (
+    PROGRAMS,
+    Caller,
+    Host,
+    make_certificate,
+    receiving,
+    succeed,
+    until,
+)
+from tests.support.web.private import private_http_program, private_python
 
 OPTIONS = """http_user = nobody
 http_certificate = %(here)s/server.crt
@@ -21,6 +32,15 @@ http_key = %(here)s/server.key"""
 
 def helper_of(pid: int) -> int:
     return int(Path(f"/proc/{pid}/task/{pid}/children").read_text())
+
+
+def assert_serves_the_web_ui(caller: Caller) -> None:
+    """Request the pages and the WebSocket, which the test of the API's routes leaves out."""
+    paths = ("me", "/metrics", "openapi.json", *ASSETS)
+    assert {caller.get(path, Accept_Encoding="gzip").status for path in paths} == {200}
+    with opened(caller) as socket:
+        socket.send(json.dumps({"auth": caller.token}))
+        assert "hello" in socket.recv(TIMEOUT_S)
 
 
 @pytest.mark.needs("root", "openssl")
@@ -33,9 +53,7 @@ def test_unprivileged_server_works_with_files_that_only_root_can_read(fresh: Hos
 [supvisors_hook:ops]
 url = {receiver.url}/ops
 state = FATAL
-[program:supvisors_http]
-command = {sys.executable} -X importtime -m supvisors.web
-redirect_stderr = true
+{private_http_program(directory)}
 """
         fresh.write(sections, OPTIONS)
         fresh.supervisord.start()
@@ -45,7 +63,7 @@ redirect_stderr = true
         assert uids in Path(f"/proc/{pid}/status").read_text()
         gids = "Gid:" + f"\t{pwd.getpwnam('nobody').pw_gid}" * 4
         assert gids in Path(f"/proc/{pid}/status").read_text()
-        assert {old.status_of(path) for path in ("me", "/", "/metrics", "openapi.json")} == {200}
+        assert_serves_the_web_ui(old)
         with old.stream() as messages:
             until(messages, "snapshot")  # an earlier crash would appear only in the snapshot
             fresh.spawn("crash")
@@ -61,8 +79,39 @@ redirect_stderr = true
     wait_for(lambda: new.status_of("status") == 200, every_s=0.1)
     fresh.tokens.remove("alice")
     assert (new.status_of("me"), fresh.pid()) == (401, pid)
-    # The user may be unable to read the interpreter's files.
-    assert "import time" not in fresh.log().split("changed the user")[1], fresh.log()[-3000:]
+
+
+#: Imports a new module, a package, a codec, an extension and a module of an application.
+LATE_IMPORTS = """
+import os, pwd, sys
+from supvisors.web.imports import HelperFinder
+from supvisors.web.privileges import Privileges
+
+if sys.argv[1] == "file" and hasattr(os, "memfd_create"):
+    del os.memfd_create
+privileges = Privileges()
+finder = HelperFinder(privileges)
+privileges.drop(pwd.getpwnam("nobody"), None)
+finder.install()
+
+import colorsys, wsgiref.headers, h11, mmap, resource
+assert "\\u65e5".encode("shift_jis") == b"\\x93\\xfa"
+try:
+    import settings
+except ModuleNotFoundError:
+    print("private")
+"""
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize("copy", ["memory", "file"])
+def test_late_imports_work_for_the_installation_but_not_for_other_private_modules(
+    tmp_path: Path, copy: str
+) -> None:
+    application = tmp_path / "application"
+    application.mkdir(mode=0o700)
+    (application / "settings.py").write_text("PASSWORD = 'secret'")
+    assert succeed(*private_python(tmp_path, application), "-c", LATE_IMPORTS, copy) == "private\n"
 
 
 @pytest.mark.needs("root")

@@ -86,6 +86,20 @@ def test_a_killed_or_frozen_server_does_not_affect_other_programs(host: Host) ->
     assert (host.pid("supvisors"), host.pid("camera")) == before
 
 
+@pytest.mark.slow
+def test_status_reports_a_frozen_server_until_it_answers_again(fresh: Host) -> None:
+    fresh.write()
+    fresh.start()
+    rpc = fresh.supervisord.rpc().supvisors
+    os.kill(fresh.pid(), signal.SIGSTOP)
+    try:
+        wait_for(lambda: "HTTP server does not answer" in str(rpc.get_warnings()), every_s=0.5)
+        assert "Degraded" in run("status", "-c", fresh.supervisord.conf).stdout
+    finally:
+        os.kill(fresh.pid(), signal.SIGCONT)
+    wait_for(lambda: fresh.alice.get("status").json["cluster_health"] == "Healthy")
+
+
 def test_the_server_returns_no_stale_data_while_the_agent_is_down(host: Host) -> None:
     supervisor = host.supervisord.rpc().supervisor
     with host.alice.stream("events?application=radio") as messages:

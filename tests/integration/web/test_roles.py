@@ -10,6 +10,7 @@ import jsonschema
 from supvisors.api.roles import Role
 from tests.support.live.harness import alive, wait_for
 from tests.support.web.harness import PROGRAMS, Caller, Host, Response
+from tests.support.web.private import private_http_program
 
 #: Listed by hand, so that a wrong role in the command table fails this test.
 ADMIN = set("fence unfence absent restart shutdown test_hook".split())
@@ -58,7 +59,9 @@ def check_shape(document: Any, operation: Any, answer: Response) -> None:
 def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> None:
     (fresh.supervisord.directory / "rules.xml").write_text(RULES)
     hook = "[supvisors_hook:alpha]\ncommand = true\nstate = FATAL"
-    fresh.write(PROGRAMS + hook, "rules_file = %(here)s/rules.xml\nhttp_anonymous = none")
+    # Under root, the server drops its privileges, and then cannot read its own installation.
+    options = "rules_file = %(here)s/rules.xml\nhttp_anonymous = none\nhttp_user = nobody"
+    fresh.write(PROGRAMS + hook + private_http_program(fresh.supervisord.directory), options)
     fresh.start()
     callers = {"none": fresh.anonymous, **{r.value: fresh.caller(r.value, r) for r in Role}}
     document = fresh.anonymous.get("openapi.json").json

@@ -2,7 +2,8 @@
 
 The functions are pure and read only a `ClusterView`. Their cost grows with the number of
 applications, findings and starts in progress. Warnings of the cause "other" may differ between
-hosts, so they never affect the health status. See docs/health-status.md.
+hosts, so they do not affect the health status, except for an HTTP server that does not answer.
+See docs/health-status.md.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.domain.notice import Notice, by_id
+from supvisors.domain.notice import HTTP_NOT_ANSWERING, Notice, by_id
 from supvisors.domain.patterns import OWN_GROUPS
 
 #: Further problems are combined into one.
@@ -109,6 +110,10 @@ def assess_health(view: ClusterView) -> Health:
             levels[name] = _worst((levels.get(name, level), level))
         level = _effect(finding, is_rest_running=is_any_running or name in OWN_GROUPS)
         cluster = _worst((cluster, level))
+
+    # Supervisor shows such a server as RUNNING, so no finding about a process reveals it.
+    if any(each.code == HTTP_NOT_ANSWERING for each in view.notices):
+        cluster = _worst((cluster, HealthLevel.DEGRADED))
 
     if view.master is None or not view.has_quorum:
         cluster = HealthLevel.DOWN
