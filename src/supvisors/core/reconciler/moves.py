@@ -625,7 +625,7 @@ class Moves:
             return ""
 
         for job in self._application.running_jobs:
-            if any(drain_of(self._cluster, run) for run in job.live_runs):
+            if any(drain_of(self._cluster, run) == cause for run in job.live_runs):
                 return job.namespec
         return ""
 

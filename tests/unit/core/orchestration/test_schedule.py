@@ -321,3 +321,13 @@ def test_the_preview_of_a_drain_shows_the_move_after_the_job(cluster: ManagedClu
     plan = try_request(cluster.core.view(), cluster.core.snapshot, Request("drain", ("beta",)))
     assert [f"{each.action} {each.namespec} at {each.address}" for each in plan.commands] == MOVE
     assert not plan.down
+
+
+def test_a_drain_does_not_wait_for_a_job_on_another_drained_host() -> None:
+    cluster = shop(RULES.replace(b"beta, gamma", b"beta, gamma, alpha"))
+    cluster.run_for(65)
+    cluster.ask_master("move", "shop:web", address="gamma")
+    cluster.run_for(3)
+    cluster.ask_master("drain", "beta")
+    cluster.ask_master("drain", "gamma")
+    assert cluster.run_for(3) == ["stop shop:web at gamma", "start shop:web at alpha"]
