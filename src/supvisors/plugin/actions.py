@@ -222,7 +222,8 @@ class SupervisorActions:
             return log.read(count, -count, 0).text
         except OSError as error:
             # Supervisor creates the log at the first start, for which a job may wait for a month.
-            if error.errno == errno.ENOENT and not hooks.process.laststart:
+            is_job = self._tracker.instruction(namespec).is_scheduled
+            if error.errno == errno.ENOENT and is_job and not hooks.process.laststart:
                 nothing = LogPiece(text="", offset=0, file_id=0, more=False, gap=False)
                 return json.dumps(nothing) if position else nothing.text
 
