@@ -613,7 +613,15 @@ class Agent:
 
         by = call.by if CALLER_NAME.fullmatch(call.by) else ""
         send = partial(self._link.respond, call.id)
-        invocation = Invocation(call.id, call.method, params, send, by, call.role)
+        invocation = Invocation(
+            call.id,
+            call.method,
+            params,
+            send,
+            by,
+            call.role,
+            is_from_supervisorctl=call.is_from_supervisorctl,
+        )
 
         if by and call.method in ROUTED and ROUTED[call.method].is_mutating:
             self._perform(

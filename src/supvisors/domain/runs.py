@@ -158,6 +158,23 @@ class UpdateStage(StrEnum):
     REMOVAL = "removal"
 
 
+class Disturbance(StrEnum):
+    """The action of an operator that explains why a program fails, so that its host is not blamed.
+
+    The program is retried in place, and its failure does not move its application.
+    """
+
+    NONE = ""
+    #: It was restarted, or stopped and started. A reload and `supervisorctl update` count too.
+    RESTART = "restart"
+    #: It has received a signal, or another program of its group has.
+    SIGNAL = "signal"
+    #: Another program of its group was stopped or restarted.
+    STOP = "stop"
+    #: Its `cluster update` is unfinished. The master derives this from `UpdateStage`.
+    UPDATE = "update"
+
+
 class HealthState(IntEnum):
     """The result of the health checks of one process on one host."""
 
@@ -247,6 +264,9 @@ class Run:
         failures: the consecutive crashes and health restarts of a service on this host. The count
             begins with that of the start command. For other programs it stops at 1.
         was_unhealthy: the host has ended the run because its process was UNHEALTHY.
+        disturbance: the operator's action that preceded the end of its last process, or of one
+            before that. It is revised only when a process ends, so it says nothing about a process
+            that works.
     """
 
     incarnation: str
@@ -269,6 +289,7 @@ class Run:
     failures: int = 0
     was_unhealthy: bool = False
     silent_ms: int = 0
+    disturbance: Disturbance = Disturbance.NONE
 
     @property
     def execution_id(self) -> ExecutionId:
@@ -374,6 +395,9 @@ class Instruction:
         is_scheduled: its rule has `schedule`, so nothing repeats a run.
         stop_order: its place in the stop order of its application. The highest value stops first.
         application_order: the stop sequence of its application, and how many others that requires.
+        is_required: its rule has `required`.
+        has_requires: its rule has entries in `requires`.
+        is_started_from_other_host: its latest start was a `supervisorctl start` on another host.
     """
 
     namespec: str
@@ -404,12 +428,19 @@ class Instruction:
     is_scheduled: bool = False
     stop_order: tuple[int, ...] = ()
     application_order: tuple[int, ...] = ()
+    is_required: bool = False
+    has_requires: bool = False
+    is_started_from_other_host: bool = False
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether an operator has stopped the program, other than on this host."""
+        return bool(self.stopped_at) or self.is_stopped_elsewhere
 
     @property
     def is_held(self) -> bool:
         """Whether an operator keeps the program down, other than by a stop on this host."""
-        is_stopped = self.stopped_at or self.is_stopped_elsewhere
-        return bool(is_stopped or self.is_disabled or self.surplus_of)
+        return self.is_stopped or self.is_disabled or bool(self.surplus_of)
 
 
 @immutable

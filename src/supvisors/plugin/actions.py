@@ -18,7 +18,14 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
-from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, CheckOutcome, RunCommand
+from supvisors.domain.runs import (
+    BY_NOTHING,
+    COMMAND_TIMEOUT_S,
+    CauseCode,
+    CheckOutcome,
+    Disturbance,
+    RunCommand,
+)
 from supvisors.plugin.config.config_hook import (
     allows_root,
     check_command,
@@ -143,7 +150,9 @@ class SupervisorActions:
         command = None if run is None else command_from_json(run)
         cause = cause_from_json(cause)
         hooks = self._target(namespec, command)
-        was_active = self._tracker.stop_by_command(hooks.namespec, command)
+        was_active = self._tracker.stop_by_command(
+            hooks.namespec, command, is_by_operator=cause.code is CauseCode.OPERATOR
+        )
         with hooks.causes.attributed_to(cause):
             if was_active and hooks.process.state == ProcessStates.EXITED:
                 # Supervisor cannot stop a process that is waiting for `autorestart`.
@@ -158,8 +167,11 @@ class SupervisorActions:
         """Send a signal. Supervisor's own method would make the state UNKNOWN after an error."""
         if argument not in signal.Signals.__members__:
             raise RPCError(Faults.BAD_SIGNAL, argument)
-        if not (pid := self._process(namespec).pid):
+        hooks = self._hooks(namespec)
+        if not (pid := hooks.process.pid):
             raise RPCError(Faults.NOT_RUNNING, namespec)
+
+        self._tracker.record_operator_action(hooks.namespec, Disturbance.SIGNAL)
         try:
             os.kill(pid, signal.Signals[argument])
         except OSError as error:

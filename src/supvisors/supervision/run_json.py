@@ -9,6 +9,7 @@ from supvisors.domain.patterns import compile_pattern
 from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     CauseCode,
+    Disturbance,
     ExecutionId,
     GroupRule,
     HealthState,
@@ -53,7 +54,8 @@ def run_from_json(content: Any) -> Run:
     if phase in CONCLUDED_PHASES or not content.get("incarnation"):
         raise ValueError("a run has an invalid phase or no incarnation")
     health = HealthState(content.get("health", 0))
-    return _build(Run, content, origin=origin, phase=phase, health=health)
+    disturbance = Disturbance(content.get("disturbance", ""))
+    return _build(Run, content, origin=origin, phase=phase, health=health, disturbance=disturbance)
 
 
 def cause_from_json(content: Any) -> ProcessCause:

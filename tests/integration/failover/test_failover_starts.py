@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from xmlrpc.client import Fault
 
@@ -44,7 +44,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
 def ctl(hosts: LiveCluster, name: str, line: str) -> None:
     done = hosts.by_name[name].run_ctl(*line.split())
     lines = done.stdout.splitlines()
-    errors = [line for line in lines if "ERROR" in line and "already started" not in line]
+    errors = [line for line in lines if "ERROR" in line]
     assert done.returncode == 0 or errors == [QUICK_EXIT], (name, done.stdout, done.stderr)
 
 
@@ -59,16 +59,81 @@ def move_to(hosts: LiveCluster, home: str) -> None:
         hosts.by_name["hub"].rpc().supvisors.move_process("shop:*", home)
 
 
+def begin_waiting_start(
+    hosts: LiveCluster, pool: ThreadPoolExecutor, name: str, namespec: str
+) -> Future[str]:
+    """Run `supervisorctl start`, and return its future output once it waits for another host."""
+    host = hosts.by_name[name]
+    line = f"the start of {namespec} waits for"
+    count = host.log().count(line)
+    output = pool.submit(lambda: host.run_ctl("start", namespec, timeout_s=120).stdout)
+    wait_for(lambda: host.log().count(line) > count, hosts.logs)
+    return output
+
+
 def fault_of_start(hosts: LiveCluster, name: str, namespec: str) -> Fault:
     with pytest.raises(Fault) as caught:
         hosts.by_name[name].rpc().supervisor.startProcess(namespec)
     return caught.value
 
 
-def test_start_on_a_standby_reports_already_started(hosts: LiveCluster) -> None:
+def test_start_of_a_running_program_succeeds_on_standbys_and_changes_nothing(
+    hosts: LiveCluster,
+) -> None:
     move_to(hosts, "hub")
+    before = pids_at(hosts, "hub")
     for name in ("desk", "edge"):
-        assert fault_of_start(hosts, name, "shop:db").faultCode == Faults.ALREADY_STARTED
+        assert hosts.by_name[name].ctl("start", "shop:db").strip() == "shop:db: started"
+    assert fault_of_start(hosts, "hub", "shop:db").faultCode == Faults.ALREADY_STARTED
+    assert pids_at(hosts, "hub") == before
+
+
+@pytest.mark.parametrize("home", ["hub", "edge"])
+def test_start_before_that_of_a_requirement_succeeds_and_takes_effect_later(
+    hosts: LiveCluster, home: str
+) -> None:
+    move_to(hosts, home)
+    pids_at(hosts, home)
+    ctl(hosts, home, "stop shop:api shop:db")
+
+    assert hosts.by_name[home].ctl("start", "shop:api").strip() == "shop:api: started"
+    assert copies(hosts, "shop:api") == []
+    ctl(hosts, home, "start shop:db")
+    pids_at(hosts, home)
+
+
+def test_start_on_a_standby_waits_for_the_host_that_has_stopped_the_program(
+    hosts: LiveCluster,
+) -> None:
+    move_to(hosts, "desk")
+    pids_at(hosts, "desk")
+    ctl(hosts, "desk", "stop shop:api")
+    wait_copies(hosts, "shop:api", [])
+
+    with ThreadPoolExecutor() as pool:
+        start = begin_waiting_start(hosts, pool, "hub", "shop:api")
+        assert copies(hosts, "shop:api") == []
+        ctl(hosts, "desk", "start shop:api")
+        pid = pid_of(hosts, "shop:api", "desk")
+    assert start.result().strip() == "shop:api: started"
+    assert pid in pids_at(hosts, "desk")
+
+
+def test_waiting_start_does_not_override_a_later_stop(hosts: LiveCluster) -> None:
+    move_to(hosts, "desk")
+    pids_at(hosts, "desk")
+    ctl(hosts, "desk", "stop shop:api")
+    wait_copies(hosts, "shop:api", [])
+
+    cluster = hosts.by_name["hub"].rpc().supvisors
+    with ThreadPoolExecutor() as pool:
+        start = begin_waiting_start(hosts, pool, "hub", "shop:api")
+        cluster.stop_programs("shop")
+    assert "ERROR" in start.result()
+    assert copies(hosts, "shop:api") == []
+
+    cluster.start_programs("shop")
+    pids_at(hosts, "desk")
 
 
 @pytest.mark.parametrize("home", NAMES)
@@ -83,7 +148,7 @@ def test_restart_on_all_hosts_keeps_the_home(
     assert pids_at(hosts, home).isdisjoint(before)
 
 
-def test_standby_starts_stopped_services_in_their_home_and_repeats_no_job(
+def test_standby_starts_stopped_services_in_their_home_and_a_late_start_there_restarts_them(
     hosts: LiveCluster,
 ) -> None:
     move_to(hosts, "desk")
@@ -93,10 +158,18 @@ def test_standby_starts_stopped_services_in_their_home_and_repeats_no_job(
     ctl(hosts, "desk", "stop shop:*")
     for name in SERVICES:
         wait_copies(hosts, name, [])
+
+    # This takes a minute, because desk does not start them in time.
     count = desk.log().count("spawned: 'once'")
-    ctl(hosts, "hub", "start shop:*")
-    pids_at(hosts, "desk")
+    hosts.by_name["hub"].ctl("start", "shop:*", timeout_s=120)
+    too_early = pids_at(hosts, "desk")
     assert desk.log().count("spawned: 'once'") == count
+
+    ctl(hosts, "desk", "start shop:*")
+    restarted = pids_at(hosts, "desk")
+    assert restarted.isdisjoint(too_early)
+    ctl(hosts, "desk", "start shop:*")
+    assert pids_at(hosts, "desk") == restarted
 
 
 def test_member_does_not_start_a_program_whose_application_has_left(hosts: LiveCluster) -> None:
@@ -133,3 +206,46 @@ def test_start_that_the_master_reports_as_failed_has_one_fault_name(tmp_path: Pa
         hosts.by_name["alpha"].rpc().supvisors.stop_programs("shop")
         text = fault_of_start(hosts, "alpha", "shop:db").faultString
     assert re.findall(r"\b([A-Z_]+): ", text) == ["SPAWN_ERROR"], text
+
+
+def test_service_with_endless_retries_leaves_a_host_on_which_it_cannot_start(
+    tmp_path: Path,
+) -> None:
+    rules = '<root><application name="shop"><failover>together</failover></application></root>'
+    command = "sh -c 'case %(here)s in *alpha*) exit 1;; esac; exec sleep 1000'"
+    written = programs(
+        {"shop": ("db",)}, {"db": command}, {"db": "startsecs = 1\nstartretries = 10000"}
+    )
+    with managed(tmp_path, rules, written=written, names=("alpha", "beta")) as hosts:
+        hosts.start()
+        wait_copies(hosts, "shop:db", ["beta"])
+        assert hosts.by_name["alpha"].log().count("spawned: 'db'") == 4
+
+
+@pytest.mark.parametrize("tool", ["supervisorctl", "supvisors"])
+def test_service_that_a_signal_breaks_stays_until_an_operator_moves_it(
+    tmp_path: Path, tool: str
+) -> None:
+    rules = """<root><application name="shop"><failover>together</failover>
+      <program name="web"><required>true</required></program></application></root>"""
+    command = "sh -c 'test ! -e %(here)s/broken && exec sleep 1000'"
+    written = programs({"shop": ("db", "web")}, {"web": command}, {"web": "startsecs = 1"})
+    with managed(tmp_path, rules, written=written, names=("alpha", "beta")) as hosts:
+        hosts.start()
+        for name in ("shop:db", "shop:web"):
+            wait_copies(hosts, name, ["alpha"])
+        alpha = hosts.by_name["alpha"]
+        cluster = alpha.rpc().supvisors
+        db_pid = pid_of(hosts, "shop:db", "alpha")
+
+        (alpha.directory / "broken").touch()
+        if tool == "supervisorctl":
+            alpha.ctl("signal", "HUP", "shop:web")
+        else:
+            cluster.signal_programs("shop:web", "HUP")
+        wait_for(lambda: alpha.log().count("spawned: 'web'") > 3, hosts.logs)
+        assert pid_of(hosts, "shop:db", "alpha") == db_pid
+
+        cluster.move_process("shop:*", "beta")
+        for name in ("shop:db", "shop:web"):
+            wait_copies(hosts, name, ["beta"])

@@ -58,7 +58,7 @@ class ExecutingCluster(LinkedCluster):
         if not isinstance(output, RunLocal):
             return
         self._queue.append((name, LocalResult(output.call_id)))
-        if tap.command(output.action, output.namespec, output.run):
+        if tap.command(output.action, output.namespec, output.run, output.cause):
             self.done.append(f"{output.action} {output.namespec} at {name}")
             group, _, process = output.namespec.partition(":")
             states = (

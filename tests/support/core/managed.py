@@ -118,6 +118,7 @@ class ManagedCluster(Stage):
                 address,
                 known=_known(names, address, only or {}),
                 wall_ns=lambda: round(self.now * 1e9),
+                monotonic_s=lambda: self.now,
             )
             for address in (LOCAL, *peers)
         }
@@ -186,16 +187,16 @@ class ManagedCluster(Stage):
         return outputs
 
     def _instruct(self, instructions: Instructions) -> None:
-        """Instruct the local plugin. Of the peers' agents, only clocks and fencing are modelled."""
+        """Instruct the local plugin. The peers only get the time, fencing and services."""
         self.taps[LOCAL].runs.instruct(instructions)
-        fenced = tuple(
-            Instruction(each.namespec, self_fence_s=each.self_fence_s)
+        common = tuple(
+            Instruction(each.namespec, self_fence_s=each.self_fence_s, is_service=each.is_service)
             for each in instructions.programs
-            if each.self_fence_s
+            if each.self_fence_s or each.is_service
         )
         for peer in self.peers.values():
             if peer.heartbeats:
-                peer.tap.runs.instruct(Instructions(instructions.timestamp, programs=fenced))
+                peer.tap.runs.instruct(Instructions(instructions.timestamp, programs=common))
 
     # --- simulated supervisords ------------------------------------------------------------
 
@@ -252,7 +253,7 @@ class ManagedCluster(Stage):
         tap = self.taps[sent.address]
         if fault and sent.action != "start":
             return
-        acts = tap.command(sent.action, sent.namespec, sent.run)
+        acts = tap.command(sent.action, sent.namespec, sent.run, sent.cause)
         if acts and fault:
             tap.runs.gave_up(sent.namespec, answer.text)
             tap.runs.gone(sent.namespec)
@@ -345,10 +346,12 @@ class ManagedCluster(Stage):
         argument: str = "",
         address: str = "",
         count: int = 0,
+        is_from_supervisorctl: bool = False,
     ) -> int:
         """Send an operator's request to the master and return its ID."""
         self._request += 1
         wanted = Request(action, names, strategy, argument, k, address=address, count=count)
+        wanted = replace(wanted, is_from_supervisorctl=is_from_supervisorctl)
         self.handle_input(MasterRequest(self._request, wanted, wait))
         return self._request
 

@@ -37,7 +37,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, ProcessCause, RunCommand
+from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, CauseCode, ProcessCause, RunCommand
 from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.core.fixed_rules import FixedRules
 
@@ -78,7 +78,9 @@ class Tap:
             self.track(info)
         self.runs.programs.take_changes()
 
-    def command(self, action: str, namespec: str, run: RunCommand | None) -> bool:
+    def command(
+        self, action: str, namespec: str, run: RunCommand | None, cause: ProcessCause = BY_NOTHING
+    ) -> bool:
         """Pass an agent's command to the tracker; return whether to start or stop the process."""
         group, _, name = namespec.partition(":")
         if action == "cancel" or (group, name) not in self.known:
@@ -86,7 +88,8 @@ class Tap:
                 self.runs.cancel(namespec, run)
             return False
         if action == "stop":
-            return self.runs.stop_by_command(namespec, run)
+            is_by_operator = cause.code is CauseCode.OPERATOR
+            return self.runs.stop_by_command(namespec, run, is_by_operator=is_by_operator)
         if run is None:
             return self.runs.start_manually(namespec) is None
         return self.runs.start_by_command(namespec, run) is None

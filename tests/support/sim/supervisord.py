@@ -272,7 +272,7 @@ class Supervisord:
         if action == "cancel" or self.leaving is not None or (self.is_dead and action == "start"):
             self.tap.command("cancel", name, run)
             return "" if action == "cancel" else "SHUTDOWN_STATE" if self.leaving else "FAILED"
-        if self.tap.command(action, name, run):
+        if self.tap.command(action, name, run, cause):
             if action == "start":
                 self._start(key, cause, Origin.AGENT)
             else:

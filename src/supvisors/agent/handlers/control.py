@@ -20,7 +20,7 @@ from supvisors.api.table import HEALTHY_TIME_MAX_S
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
-from supvisors.core.reconciler.model import Reason
+from supvisors.core.reconciler.model import MOVABLE_WHILE_DOWN
 from supvisors.domain.model import (
     AddressState,
     ConciliationStrategy,
@@ -243,12 +243,12 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
 def move_process(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
     """Move a single-instance process to the host `address`.
 
-    For a group, move all of its single-instance processes that are running, or that wait for a host
-    that is shut down.
+    For a group, move all of its single-instance processes that are running, are being retried, or
+    wait for a host that is shut down.
     """
     statuses = _without_jobs(context, lookup.processes(context.view, named))
     singles = (each for each in statuses if not _has_replicas(context, each))
-    movable = [each for each in singles if each.addresses or _awaits_host(context, each)]
+    movable = [each for each in singles if each.addresses or _is_coming_back(context, each)]
     targets = _names(movable or statuses)  # the master explains why these cannot be moved
     _check_on_host(context, targets, address)
     return _request("move", wait, names=targets, address=address)
@@ -293,9 +293,9 @@ def _has_replicas(context: CommandContext, status: ProcessStatus) -> bool:
     return context.rules.is_managed(status.application_name) and not rule.single
 
 
-def _awaits_host(context: CommandContext, status: ProcessStatus) -> bool:
+def _is_coming_back(context: CommandContext, status: ProcessStatus) -> bool:
     found = context.why(lookup.name_of(status))
-    return found is not None and any(each.reason == Reason.HOST_SHUT_DOWN for each in found.slots)
+    return found is not None and any(each.reason in MOVABLE_WHILE_DOWN for each in found.slots)
 
 
 # --- applications --------------------------------------------------------------------------

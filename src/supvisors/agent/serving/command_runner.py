@@ -49,6 +49,7 @@ class Invocation:
             the call has already checked that the caller may run the command.
         console: the member that has relayed the call, or '' for a local caller.
         repeat: runs the command again in a moment, or else calls its argument to give up.
+        is_from_supervisorctl: see `Request`.
     """
 
     request: RequestId
@@ -59,6 +60,7 @@ class Invocation:
     role: Role = Role.WATCH
     console: str = ""
     repeat: Callable[[Callable[[], None]], None] = lambda give_up: give_up()
+    is_from_supervisorctl: bool = False
 
     def reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
         """Send the result or fault to the caller, hiding the parts that its role may not see."""
@@ -168,8 +170,12 @@ class CommandRunner:
         """Pass a long-running command to the core, and keep the call open until it completes."""
         self._waiting[call.request] = command, call
         core_input = command.make_input(call.request)
-        if call.console and isinstance(core_input, MasterRequest):
-            wanted = replace(core_input.wanted, console=call.console)
+        if isinstance(core_input, MasterRequest):
+            wanted = replace(
+                core_input.wanted,
+                console=call.console,
+                is_from_supervisorctl=call.is_from_supervisorctl,
+            )
             core_input = replace(core_input, wanted=wanted)
         self._handle_input(
             core_input if isinstance(core_input, RemoteQuery) else replace(core_input, by=call.by)

@@ -201,6 +201,7 @@ class CallFrame(msgspec.Struct, tag="call"):
     Attributes:
         by: the name that the caller gave.
         role: `admin` if the HTTP server allows all commands, otherwise `watch`.
+        is_from_supervisorctl: the plugin makes the call for Supervisor's own start command.
     """
 
     id: int
@@ -208,6 +209,7 @@ class CallFrame(msgspec.Struct, tag="call"):
     params: list[msgspec.Raw]
     by: str = ""
     role: Role = Role.WATCH
+    is_from_supervisorctl: bool = False
 
 
 class DoneFrame(msgspec.Struct, tag="done"):

@@ -159,7 +159,8 @@ def _with_drain(cluster: Cluster, outcome: SlotOutcome) -> SlotOutcome:
 
 def _requests(desired: DesiredState, scheduled: Cause) -> DesiredState:
     """Return a job's desired state with only the starts and restarts that ask for a run."""
-    start = desired.start if desired.start.kind in _RUN_NOW else NO_CAUSE
+    asks_for_run = desired.start.kind in _RUN_NOW and not desired.start.is_from_supervisorctl
+    start = desired.start if asks_for_run else NO_CAUSE
     restart = desired.restart if desired.restart.kind in _RUN_NOW else NO_CAUSE
     requests = replace(desired, start=start, restart=restart, move=NO_CAUSE)
     if desired.is_stopped:  # even if the stop has reached the master after a scheduled start

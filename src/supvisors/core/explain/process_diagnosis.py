@@ -819,12 +819,16 @@ def _keeps_failing(slot: Slot) -> Notice:
     name = slot.namespec
     where = f" on {slot.replica}" if slot.replica else ""
     error = texts.last_error(slot)
-    return Notice(
-        "keeps_failing",
-        f"{name} keeps failing{where}, and the cluster keeps trying to start it{error}",
-        f"run 'supvisors why {name}' to see the error on each host and the next attempt",
-        slot.replica,
-    )
+    title = f"{name} keeps failing{where}, and the cluster keeps trying to start it{error}"
+    hint = f"run 'supvisors why {name}' to see the error on each host and the next attempt"
+
+    if move := texts.move_instead(slot):
+        title += f". It stays on its host, because {texts.DISTURBANCES[slot.disturbance]}"
+        hint = (
+            f"run 'supvisors tail {name}' and correct the cause; it then starts by itself. If its "
+            f"host is to blame, run '{move}'"
+        )
+    return Notice("keeps_failing", title, hint, slot.replica)
 
 
 def _left_out(cluster: Cluster, process: Process, outcome: SlotOutcome) -> Iterator[Finding]:

@@ -41,6 +41,7 @@ from supvisors.domain.runs import (
     BY_AUTOSTART,
     BY_COMMAND,
     CauseCode,
+    Disturbance,
     Phase,
     ProcessCause,
     Run,
@@ -204,6 +205,13 @@ STOP_JOB: Final = (
     "to end it now, run 'supvisors stop {subject}', and then 'supvisors start {application}' to "
     "resume its schedule"
 )
+#: Why a failing program is retried in place.
+DISTURBANCES: Final = {
+    Disturbance.RESTART: "it worked until an operator restarted it",
+    Disturbance.SIGNAL: "it worked until an operator sent a signal",
+    Disturbance.STOP: "an operator had stopped another program of its group",
+    Disturbance.UPDATE: "its update is unfinished",
+}
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -481,8 +489,8 @@ def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
 
     # An operator who sees retries wants to know whether the program will leave its host.
     text = _texts(outcome.status)[0]
-    if reason in RETRIES and slot.update:
-        return text + " (it stays on this host, because its update is unfinished)"
+    if reason in RETRIES and slot.disturbance:
+        return f"{text} (it stays on this host, because {DISTURBANCES[slot.disturbance]})"
     if reason in RETRIES and slot.home:
         return text + (_MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE)
     return text
@@ -689,12 +697,26 @@ def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
         return "repair that link"
     if _duplicates(outcome):
         return _KEEP
+    if status.reason in RETRIES and (move := move_instead(outcome.slot)):
+        escaped = move.replace("{", "{{").replace("}", "}}")
+        return f"{_KEEPS_TRYING}. If its host is to blame, run '{escaped}'"
     if text := _texts(status)[1]:
         return text
 
     # It counts as ready, but its current process fails its liveness check.
     run = _unready_run(outcome)
     return _UNHEALTHY if run is not None and run.health is HealthState.UNHEALTHY else ""
+
+
+def move_instead(slot: Slot) -> str:
+    """Return the command that moves a program which a disturbance keeps in place, or ''."""
+    # An unfinished update has its own warning, which explains how to end it.
+    if slot.replica or slot.disturbance in (Disturbance.NONE, Disturbance.UPDATE):
+        return ""
+
+    is_colocated = slot.home is not None
+    name = slot.namespec.partition(":")[0] if is_colocated else slot.namespec
+    return f"supvisors move {name} HOST"
 
 
 def _feasible_hint(cluster: Cluster, outcome: SlotOutcome, text: str) -> str:

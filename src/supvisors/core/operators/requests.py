@@ -28,6 +28,7 @@ from supvisors.core.reconciler.apart import Occupancy
 from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
+    MOVABLE_WHILE_DOWN,
     Application,
     Reason,
     Slot,
@@ -108,6 +109,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
         console=request.console,
         count=request.count,
         healthy_s=request.healthy_s,
+        is_from_supervisorctl=request.is_from_supervisorctl,
     )
 
 
@@ -172,10 +174,9 @@ class Requests:
         self._check_placement(records, cause)
 
         # In `start --all`, a blocked program must not keep the other applications from starting.
-        if (
-            self._control_loop.requirements.index.dependents
-            and cause.kind is not CauseKind.START_ALL
-        ):
+        # Ansible starts the programs of a group one by one, in alphabetical order.
+        may_wait = cause.kind is CauseKind.START_ALL or cause.is_from_supervisorctl
+        if self._control_loop.requirements.index.dependents and not may_wait:
             self._check_requirements(records, timestamp)
         return records
 
@@ -421,8 +422,8 @@ class Requests:
                 raise RequestRejectedError("FAILED", text)
 
             outcome = self._control_loop.get(slot_key(name))
-            awaits_host = outcome is not None and outcome.status.reason is Reason.HOST_SHUT_DOWN
-            if not process.awake and not awaits_host:
+            is_coming_back = outcome is not None and outcome.status.reason in MOVABLE_WHILE_DOWN
+            if not process.awake and not is_coming_back:
                 text = (
                     f"{name} is not running, so there is nothing to move. Hint: run 'supvisors "
                     f"start {name} --host {cause.address}'"

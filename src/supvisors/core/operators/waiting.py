@@ -28,6 +28,9 @@ from supvisors.domain.notice import with_details
 #: How long an operator is kept waiting, and how long if there is no master all that time.
 LIMIT_S: Final = 600.0
 NO_MASTER_LIMIT_S: Final = 60.0
+#: How long `supervisorctl start` waits for the start of a program's requirement. The start of a
+#: group sends one request for each program, all at about the same time.
+REQUIREMENT_WAIT_S: Final = 3.0
 #: A response names at most this many slots.
 PROBLEMS_MAX: Final = 10
 
@@ -57,7 +60,7 @@ class _Wait:
     request: Request
     timestamp: int
     applications: list[str]
-    deadline_s: float
+    accepted_s: float
     led_s: float
     result: str
     unsettled: list[Key] = field(default_factory=list)
@@ -110,9 +113,7 @@ class WaitingRequests:
             applications: for a drain, the applications that were running on the host.
         """
         now = self._clock.now
-        self._waits.append(
-            _Wait(request_id, request, timestamp, applications, now + LIMIT_S, now, result)
-        )
+        self._waits.append(_Wait(request_id, request, timestamp, applications, now, now, result))
 
     def respond(self) -> None:
         """Respond to the requests that have finished or timed out. Called at every tick or more."""
@@ -131,7 +132,7 @@ class WaitingRequests:
                 f"{NO_MASTER_LIMIT_S:.0f} s, so the result is unknown. The next master continues "
                 "it. Hint: check 'supvisors status'"
             )
-        elif self._clock.now >= wait.deadline_s:
+        elif self._clock.now >= wait.accepted_s + LIMIT_S:
             text = (
                 f"the command has not finished after {LIMIT_S:.0f} s and is still running: follow "
                 "it with 'supvisors status --plans'"
@@ -155,7 +156,8 @@ class WaitingRequests:
         if not self._has_arrived(wait, outcomes):
             return None
 
-        resumes_jobs = wait.request.action in ("start_application", "restart_application")
+        starts_application = wait.request.action in ("start_application", "restart_application")
+        resumes_jobs = starts_application or wait.request.is_from_supervisorctl
         outcomes = [each for each in outcomes if not (resumes_jobs and each.slot.rule.schedule)]
         wait.unsettled = [each.slot.key for each in outcomes if not self._has_settled(wait, each)]
         if wait.unsettled:
@@ -282,6 +284,9 @@ class WaitingRequests:
         if action == "drain" and state is State.READY:
             ending = (each for each in slot.live_runs if not each.is_active)
             return not any(map(self._is_reachable, ending))
+
+        if _is_accepted_while_blocked(wait, outcome):
+            return self._clock.now >= wait.accepted_s + REQUIREMENT_WAIT_S
 
         # The start of an init job by name does not wait for the job's end.
         if state is State.STARTING and action in ("start_process", "restart_process"):
@@ -475,6 +480,13 @@ def _is_not_restarted(wait: _Wait, outcome: SlotOutcome) -> bool:
     return is_old and is_included and wait.request.action in _RESTARTS
 
 
+def _is_accepted_while_blocked(wait: _Wait, outcome: SlotOutcome) -> bool:
+    """Return whether a `supervisorctl start` takes effect once a requirement has been started."""
+    status = outcome.status
+    is_blocked = status.state is State.BLOCKED and status.reason is Reason.REQUIREMENT
+    return is_blocked and wait.request.is_from_supervisorctl
+
+
 def _is_ending(outcome: SlotOutcome) -> bool:
     slot = outcome.slot
     return slot.desired.is_unwanted or not any(run.is_active for run in slot.live_runs)
@@ -484,6 +496,8 @@ def _is_as_requested(wait: _Wait, outcome: SlotOutcome) -> bool:
     """Return whether a program's state counts as success for a start, restart, move or drain."""
     if _is_not_restarted(wait, outcome):
         return False
+    if _is_accepted_while_blocked(wait, outcome):
+        return True
 
     action = wait.request.action
     slot = outcome.slot

@@ -287,6 +287,10 @@ class HostInstructions:
                 has_replicas=not rule.single,
                 is_assigned_here=is_assigned_here,
                 shares_host=distribution is Distribution.SINGLE_INSTANCE,
+                is_started_from_other_host=(
+                    desired.start.is_from_supervisorctl
+                    and desired.start.issued_at != self._local.name
+                ),
             )
         return instruction
 
@@ -312,6 +316,8 @@ class HostInstructions:
             is_service=rule.is_service,
             is_scheduled=bool(rule.schedule),
             is_init_job=rule.wait_exit,
+            is_required=rule.required,
+            has_requires=bool(entries_of(namespec, rule)),
             stop_order=rule.stop_order(depth, kind, timing.priority, timing.stopwaitsecs),
             application_order=self._requirements.stop_order(namespec.partition(":")[0]),
         )

@@ -532,6 +532,9 @@ class Request:
         keeps_arguments: the start has extra arguments that stay on the operator's host, so the
             master must start the programs there. `argument` is not sent to other hosts.
         count: for `scale`, whose name is `GROUP:PROGRAM`.
+        is_from_supervisorctl: the `start_process` stands for Supervisor's own start command, which
+            scripts give on every host and in any order. It is accepted although an entry of
+            `requires` is down, and it resumes the schedule of a job without running the job.
     """
 
     action: RequestAction
@@ -552,6 +555,7 @@ class Request:
     count: Count = 0
     healthy_s: Count = 0
     replaces: Count | None = None
+    is_from_supervisorctl: bool = False
 
     @property
     def is_large(self) -> bool:

@@ -23,7 +23,7 @@ from supvisors.core.protocol.limits import (
     Text,
 )
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Disturbance, Phase
 
 
 class CauseKind(StrEnum):
@@ -99,6 +99,7 @@ class Cause:
         count: for `scale`, how many processes of the program `subject` may run. For the start of
             a scheduled job, its due time in POSIX seconds.
         healthy_s: for a rolling restart, how long each new process must run without a failure.
+        is_from_supervisorctl: see `Request`.
     """
 
     timestamp: int = 0
@@ -113,6 +114,7 @@ class Cause:
     console: str = ""
     count: Count = 0
     healthy_s: Count = 0
+    is_from_supervisorctl: bool = False
 
     @property
     def accepted_by(self) -> str:
@@ -314,6 +316,7 @@ class RunRecord:
     replaced_after_ms: int = 0
     previous_address: NameOrEmpty = ""
     probation_s: Count = 0
+    disturbance: Disturbance = Disturbance.NONE
 
     @property
     def has_failed_probation(self) -> bool:

@@ -51,6 +51,8 @@ Programs and runs:
     late         A host whose report is overdue by seconds. A run `was_late`, and its slot is
                  NOT_READY, if it has missed the deadline of its readiness check.
     probation    The time for which a rolling restart watches a new run before it goes on.
+    disturbance  An operator's action, such as a restart, that explains why a program fails. The
+                 program is then retried in place, until it has worked again.
     init job     A program with `wait_exit`. Later programs start only when it has completed.
     one-shot     Another program whose expected exit is a completion, and not a failure.
     restarted    A rule `is_restarted` if it has RESTART_PROCESS or RESTART_APPLICATION.

@@ -29,6 +29,7 @@ from supvisors.domain.model import (
 from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
     STABLE_S,
+    Disturbance,
     HealthState,
     Phase,
     ProgramKind,
@@ -271,6 +272,17 @@ class Slot:
         return self.active_run is not None and self.kind is not ProgramKind.FLOATING_ADDRESS
 
     @property
+    def disturbance(self) -> Disturbance:
+        """The operator's action that explains a failure of its run, so that no host is blamed."""
+        if self.update:
+            return Disturbance.UPDATE
+
+        # Only a service is retried. Any other program needs a host on which its start succeeds.
+        if self.run is None or not self.rule.is_service:
+            return Disturbance.NONE
+        return self.run.disturbance
+
+    @property
     def unmet_outside(self) -> list[Unmet]:
         """The unmet entries that belong to other applications."""
         application = self.namespec.partition(":")[0]
@@ -453,6 +465,8 @@ class Reason(StrEnum):
 
 #: The reasons of a failed program that the master keeps trying to start.
 RETRIES: Final = frozenset({Reason.BACK_OFF, Reason.RETRYING})
+#: The reasons of a program that is down, and that an operator can still send to another host.
+MOVABLE_WHILE_DOWN: Final = RETRIES | {Reason.HOST_SHUT_DOWN}
 #: The reasons of a start that waits for the host of the previous run.
 AWAITS_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 #: The failures that are due to a program, and not to the absence of a host.

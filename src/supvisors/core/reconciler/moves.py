@@ -25,9 +25,12 @@ Some programs of a colocated application follow the others:
 9. They have survived on a lost host, and the others have failed over (`after_survival`).
 
 A reason is not enough. Nothing moves that could not start again: it must have a next host, must not
-be disabled, and must have its `requires` met. Case 3 also waits while an operator has stopped a
-required program, and case 5 does not repeat an init job that has only just completed.
-The drain of a colocated application waits for a scheduled job that runs on the drained host.
+be disabled, and must have its `requires` met. Case 5 does not repeat an init job that has only just
+completed. The drain of a colocated application waits for a scheduled job that runs on its host.
+
+A failure that an operator has caused is no reason for cases 2 and 3, because it would happen on any
+host. That is one which directly follows a restart, a signal, an update or the stop of another
+program (`Slot.disturbance`), and any failure while a required program is stopped.
 
 Three things change the host of a program without being moves. If it is down anyway, as after a
 crash or the loss of its host, `attempts.py` chooses where it starts. If it runs twice,
@@ -82,6 +85,7 @@ from supvisors.core.reconciler.placement import Obstacle, host_for, local_host, 
 from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
+    has_rebooted,
     is_final,
     is_moved_away,
     is_stopped_by_operator,
@@ -384,6 +388,14 @@ class Moves:
         if status.cause.at_a_time and not run.is_retry:
             return False
 
+        # It is down, and its supervisord hangs, so it cannot start there.
+        if status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
+            return True
+
+        # An operator has restarted the web server with bad code, so the healthy database stays.
+        if slot.disturbance and not has_rebooted(self._cluster, run):
+            return False
+
         # It could not start, or has failed three times in a row. A home that is a node has further
         # hosts, and has failed only when the program's cycle through them is over.
         cannot_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
@@ -392,10 +404,6 @@ class Moves:
 
         # It has missed its readiness deadline directly after a move.
         if status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
-            return True
-
-        # It is down, and its supervisord hangs, so it cannot start there.
-        if status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
             return True
 
         # It has stayed UNHEALTHY for lack of a standby, and one has become available.

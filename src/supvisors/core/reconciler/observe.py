@@ -165,7 +165,7 @@ def _with_report(cluster: Cluster, record: RunRecord, reported: Run) -> RunRecor
     # The host has restarted the process within the run. Recording that changes the assignment,
     # so the uptime counts from now.
     if reported.failures != record.failures and record.phase is Phase.RUNNING:
-        record = replace(record, failures=reported.failures)
+        record = replace(record, failures=reported.failures, disturbance=reported.disturbance)
 
     # Any report overrides an end that the master has only concluded: a lost host may return with
     # the run, and a delayed command may still begin a run that the master has given up.
@@ -183,6 +183,7 @@ def _with_report(cluster: Cluster, record: RunRecord, reported: Run) -> RunRecor
         is_presumed=False,
         failures=reported.failures,
         was_unhealthy=reported.was_unhealthy,
+        disturbance=reported.disturbance,
     )
 
 

@@ -16,6 +16,7 @@ from supvisors.core.reconciler.model import (
     HostState,
     Slot,
 )
+from supvisors.core.reconciler.runs import has_rebooted
 from supvisors.domain.model import Distribution, StartingStrategy
 from supvisors.domain.runs import Phase
 
@@ -238,6 +239,9 @@ def host_for(
         return obstacle(cluster, slot, name, failed_hosts) is None
 
     names = eligible(cluster, application, slot, cause)
+    if (own_host := _host_after_disturbance(cluster, slot, cause)) in names:
+        names = (own_host,)
+
     for name in _preferred_hosts(slot, cause):
         if name in names and fits(name):
             return name
@@ -258,6 +262,22 @@ def host_for(
     if cause.kind is CauseKind.DRAIN:
         return _drained_origin(cluster, slot, cause, failed_hosts)
     return None
+
+
+def _host_after_disturbance(cluster: Cluster, slot: Slot, cause: Cause) -> str:
+    """Return the host that a program keeps because an operator has caused its failure, or ''."""
+    run = slot.run
+    if run is None or not slot.disturbance or has_rebooted(cluster, run):
+        return ""
+
+    # The operator has since named a host or a strategy.
+    if pending_move(slot) or (_names_strategy(cause) and cause != run.cause):
+        return ""
+
+    # The host is lost or drained, or the application has left it for another reason.
+    if obstacle(cluster, slot, run.address) not in (None, Obstacle.LATE):
+        return ""
+    return run.address
 
 
 def _host_of_manual_start(

@@ -85,6 +85,10 @@ def _with_new_run(
         previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
     )
 
+    # Its host will report the same, but the explanation must not lapse until then.
+    if slot.run is not None and slot.run.disturbance and slot.run.address == host:
+        run = replace(run, disturbance=slot.run.disturbance)
+
     # The runs on lost hosts are remembered, so that they can be stopped if their hosts return.
     previous = slot.assignment or Assignment(slot.namespec, slot.replica, run)
     assignment = Assignment(

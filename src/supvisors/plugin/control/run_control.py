@@ -23,6 +23,7 @@ from supvisors.domain.runs import (
     BY_UPDATE,
     CauseCode,
     CheckOutcome,
+    Disturbance,
     ExecutionId,
     Instructions,
     Phase,
@@ -36,6 +37,7 @@ from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.control.notify_socket import NotifySocket
 from supvisors.plugin.control.process_hooks import CHANNELS, UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.plugin.control.start_retries import StartRetries
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.wake import Wakeups
 from supvisors.plugin.own_programs.agent_program import agent_of, is_agent, user_of
@@ -142,6 +144,7 @@ class RunControl:
         self.tracker = RunTracker(incarnation, time.time_ns, is_connected, fence_guard.now_s)
         self.files = RunFiles(guard)
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
+        self._start_retries = StartRetries(self.tracker)
         self._guard = guard
         self._supervisord: Supervisor  # set by `begin`
         self._has_begun = False
@@ -215,12 +218,13 @@ class RunControl:
         self.tracker.instruct(instructions)
 
     def poll(self) -> None:
-        """Check leftover process groups and health restarts, and save the local stops."""
+        """Check leftover process groups, health restarts and retries, and save the local stops."""
         self.detect_shutdown()
         if self._remainders and time.monotonic() >= self._next_poll_s:
             self._poll_remainders()
         if self._families:
             self._respawn_unhealthy()
+        self._start_retries.poll()
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
         self.files.save_runs(tuple(self.tracker.programs.updated.values()))
@@ -269,6 +273,10 @@ class RunControl:
         was_active = programs.end(programs.get(hooks.namespec), Phase.STOPPED_BY_UPDATE)
         _stop_process(hooks, BY_UPDATE)
         return was_active
+
+    def record_signal(self, namespec: str) -> None:
+        """Record that an operator sends a signal to a process, which may make it fail."""
+        self.tracker.record_operator_action(namespec, Disturbance.SIGNAL)
 
     def detect_shutdown(self) -> None:
         """Check whether supervisord has begun a shutdown or reload, and record that.
@@ -357,8 +365,7 @@ class RunControl:
         """Return Supervisor's fault for a rejected start."""
         if rejection is Rejection.LEAVING:
             return RPCError(Faults.SHUTDOWN_STATE)
-        runs_here = rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES
-        if runs_here or rejection is Rejection.ELSEWHERE:
+        if rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES:
             return RPCError(Faults.ALREADY_STARTED, hooks.namespec)
         program = self.tracker.instruction(hooks.namespec).surplus_of
         return self.start_fault(_REJECTIONS[rejection].format(hooks.namespec, program))
@@ -367,6 +374,14 @@ class RunControl:
         """Log why a start command has failed, and return its fault."""
         self._guard.log("warn", f"rejected a start command: {text}")
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
+
+    def log_wait_for(self, namespec: str, host: str) -> None:
+        """Log why a start command is delayed, because supervisorctl cannot show that."""
+        self._guard.log(
+            "info",
+            f"the start of {namespec} waits for {host}, which has stopped it and may be installing "
+            f"a release. Hint: 'supvisors start {namespec}' does not wait",
+        )
 
     def is_skipped_by_start_all(self, process: Subprocess) -> bool:
         """Return whether `start all` must skip a stopped program that belongs on other hosts.
@@ -530,6 +545,7 @@ class RunControl:
                 tracker.spawned(namespec)
             case ProcessStates.BACKOFF:
                 tracker.reaped(namespec)
+                self._start_retries.watch(hooks)
             case ProcessStates.RUNNING:
                 tracker.running(namespec)
             case ProcessStates.STOPPED if is_restarting:

@@ -22,20 +22,22 @@ from supvisors.plugin.rpc.forwarding import PendingCalls
 
 
 def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) -> None:
-    """Patch Supervisor's start commands to follow the cluster's rules.
+    """Patch Supervisor's start commands to follow the cluster's rules."""
+    if hasattr(SupervisorNamespaceRPCInterface.startProcess, "supvisors"):
+        return
+    _check_single_starts(guard, runs, calls)
+    _select_processes_to_start(guard, runs)
 
-    `startProcess` records the start, passes it to the master or rejects it with a reason.
-    `start all` skips the programs that belong on other hosts.
-    """
+
+def _check_single_starts(guard: Guard, runs: RunControl, calls: PendingCalls) -> None:
+    """Make `startProcess` record the start, pass it to the master or reject it with a reason."""
     interface = SupervisorNamespaceRPCInterface
     start_one = interface.startProcess
-    start_all = interface.startAllProcesses
-    if hasattr(start_one, "supvisors"):
-        return
+    policy = runs.tracker.failover
     find = guard.wrap(find_hooks, None)
-    is_job_of_other_host = guard.wrap(runs.tracker.failover.is_job_of_other_host, False)
-    is_skipped = guard.wrap(runs.is_skipped_by_start_all, False)
-    is_placed_by_master = guard.wrap(runs.tracker.failover.is_placed_by_master, False)
+    is_idle_job = guard.wrap(policy.is_idle_job, False)
+    was_started_too_early = guard.wrap(policy.was_started_too_early, False)
+    is_placed_by_master = guard.wrap(policy.is_placed_by_master, False)
 
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
     def startProcess(self: SupervisorNamespaceRPCInterface, name: str, wait: bool = True) -> object:  # noqa: N802
@@ -47,9 +49,27 @@ def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) ->
             with runs.starting(hooks):
                 return start_one(self, name, wait)
 
+        start = FailoverStart(runs, calls, hooks, start_here, wait=bool(wait))
+        if is_idle_job(hooks.namespec):
+            return start.resume_schedule()
+        if was_started_too_early(hooks.namespec):
+            return start.restart(self.stopProcess(name, True))
         if is_placed_by_master(hooks.namespec):
-            return FailoverStart(runs, calls, hooks, start_here, wait=bool(wait)).begin()
+            return start.begin()
         return start_here()
+
+    startProcess.supvisors = True  # type: ignore[attr-defined]
+    interface.startProcess = startProcess
+
+
+def _select_processes_to_start(guard: Guard, runs: RunControl) -> None:
+    """Make `start all` and the start of a group skip the programs that belong on other hosts."""
+    interface = SupervisorNamespaceRPCInterface
+    start_all = interface.startAllProcesses
+    policy = runs.tracker.failover
+    is_skipped = guard.wrap(runs.is_skipped_by_start_all, False)
+    is_job_of_other_host = guard.wrap(policy.is_job_of_other_host, False)
+    was_started_too_early = guard.wrap(policy.was_started_too_early, False)
 
     @functools.wraps(start_all)
     def startAllProcesses(self: SupervisorNamespaceRPCInterface, wait: bool = True) -> object:  # noqa: N802
@@ -63,9 +83,9 @@ def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) ->
         hooks = hooks_of(process)
         if hooks is not None and is_job_of_other_host(hooks.namespec):
             return False
+        if hooks is not None and was_started_too_early(hooks.namespec):
+            return True
         return process.get_state() not in RUNNING_STATES
 
     rpcinterface.isNotRunning = needs_start  # it selects the processes of a group
-    startProcess.supvisors = True  # type: ignore[attr-defined]
-    interface.startProcess = startProcess
     interface.startAllProcesses = startAllProcesses

@@ -72,13 +72,20 @@ class PendingCalls:
         self._calls: dict[int, PendingCall] = {}
 
     def forward(
-        self, method: str, params: tuple[object, ...], wait: bool = False, role: str = "watch"
+        self,
+        method: str,
+        params: tuple[object, ...],
+        wait: bool = False,
+        role: str = "watch",
+        *,
+        is_from_supervisorctl: bool = False,
     ) -> Callable[[], object]:
         """Send a call to the agent; return a callback that Supervisor polls for the response.
 
         Args:
             wait: whether the call waits for processes, and so needs `WAIT_TIMEOUT_S`.
             role: the caller's role. The agent omits from the result what this role may not see.
+            is_from_supervisorctl: the call stands for Supervisor's own start command.
 
         Raises:
             RPCError: the agent is disconnected or overloaded, or a parameter is not a string,
@@ -101,6 +108,8 @@ class PendingCalls:
         content = {"type": "call", "id": number, "method": method, "params": params, "role": role}
         if by := caller_name():
             content["by"] = by
+        if is_from_supervisorctl:
+            content["is_from_supervisorctl"] = True
         connection = self._send(content)
         call = PendingCall(time.monotonic() + (WAIT_TIMEOUT_S if wait else self._timeout_s))
         self._calls[number] = call

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from supvisors.domain.runs import (
@@ -11,6 +12,11 @@ from supvisors.domain.runs import (
 )
 from supvisors.supervision.runs.conditions import Rejection, StartConditions
 from supvisors.supervision.runs.programs import Program, ProgramTable
+
+#: How long a start waits for `supervisorctl start` on another host that has stopped the program.
+STOPPING_HOST_WAIT_S: Final = 60
+#: A `supervisorctl start` belongs to the same deployment as a stop that is at most this old.
+DEPLOYMENT_MAX_S: Final = 3600
 
 #: The ends after which the master starts a service again.
 _INTERRUPTED: Final = (
@@ -25,11 +31,18 @@ class FailoverPolicy:
     """Keeps a manual start from duplicating a program or splitting its application."""
 
     def __init__(
-        self, incarnation: str, programs: ProgramTable, conditions: StartConditions
+        self,
+        incarnation: str,
+        programs: ProgramTable,
+        conditions: StartConditions,
+        monotonic_s: Callable[[], float],
     ) -> None:
         self._incarnation = incarnation
         self._programs = programs
         self._conditions = conditions
+        self._monotonic_s = monotonic_s
+        #: By group, when a start on this host last waited in vain for another host's start.
+        self._waited_in_vain_s: dict[str, float] = {}
 
     def is_placed_by_master(self, namespec: str) -> bool:
         """Return whether `supervisorctl start` must leave the choice of a host to the master."""
@@ -39,11 +52,18 @@ class FailoverPolicy:
             and self._conditions.obstacle(self._programs.get(namespec)) is None
         )
 
+    def is_idle_job(self, namespec: str) -> bool:
+        """Return whether `supervisorctl start` only resumes a schedule, as for a systemd timer."""
+        return (
+            self._conditions.instruction(namespec).is_scheduled
+            and self._conditions.obstacle(self._programs.get(namespec)) is None
+        )
+
     def is_job_of_other_host(self, namespec: str) -> bool:
         """Return whether the start of a group skips a job, so that not every host repeats it."""
         instruction = self._conditions.instruction(namespec)
         if instruction.is_scheduled:
-            return True
+            return False  # its start only resumes the schedule
         is_stopped_here = self._programs.get(namespec).local_stop is not None
         if instruction.keeps_running or instruction.is_held or is_stopped_here:
             return False
@@ -53,6 +73,51 @@ class FailoverPolicy:
             if held and all(held):
                 return False  # an init job must precede the services that this command starts
         return bool(instruction.assigned_to) and self.is_placed_by_master(namespec)
+
+    def stopping_host(self, namespec: str) -> str:
+        """Return the other host whose own `supervisorctl start` a start here waits for, or ''.
+
+        When all hosts run "stop, install, start" at once, a standby finishes first, because it had
+        nothing to stop. Its start would run the old code on the host that is still installing.
+        """
+        # A script that starts the programs of a group one by one waits only for the first.
+        waited_s = self._waited_in_vain_s.get(namespec.partition(":")[0])
+        if waited_s is not None and self._monotonic_s() < waited_s + STOPPING_HOST_WAIT_S:
+            return ""
+
+        instruction = self._conditions.instruction(namespec)
+        if instruction.is_stopped_elsewhere:
+            return instruction.assigned_to
+
+        # No host has stopped a completed migration, but it must not run with the old code either.
+        if instruction.is_init_job:
+            group = self._conditions.group_of(namespec)
+            services = [each for each in group if each.keeps_running]
+            if services and all(each.is_stopped_elsewhere for each in services):
+                return services[0].assigned_to
+        return ""
+
+    def give_up_waiting(self, namespec: str) -> None:
+        """Record that `stopping_host` has not started a program within `STOPPING_HOST_WAIT_S`."""
+        self._waited_in_vain_s[namespec.partition(":")[0]] = self._monotonic_s()
+
+    def was_started_too_early(self, namespec: str) -> bool:
+        """Return whether `supervisorctl start` must restart a program that runs here.
+
+        That is so if this host has stopped it, and another host's start has not waited long enough
+        for this one. The program may then have loaded the code from before the installation.
+        """
+        program = self._programs.get(namespec)
+        if program.active_run is None or program.stopped_here_s is None:
+            return False
+
+        instruction = self._conditions.instruction(namespec)
+        is_recent = self._monotonic_s() < program.stopped_here_s + DEPLOYMENT_MAX_S
+        return is_recent and instruction.is_started_from_other_host and not instruction.is_disabled
+
+    def record_own_start(self, namespec: str) -> None:
+        """Record a `supervisorctl start` on this host, which completes a local stop and start."""
+        self._programs.get(namespec).stopped_here_s = None
 
     def may_ask_master(self, *, is_trusted: bool) -> bool:
         """Return whether a caller's start can be sent to the master as a request."""

@@ -9,6 +9,7 @@ from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
     STABLE_S,
     CheckOutcome,
+    Disturbance,
     ExecutionId,
     HealthState,
     Instruction,
@@ -88,6 +89,8 @@ class HealthTracker:
         is_waiting = run.awaits_readiness and run.health is not HealthState.UNHEALTHY
         if is_waiting and program.is_running and has_passed:
             self._programs.update(program, awaits_readiness=False)
+        if program.working_since_s is None and program.is_running and has_passed:
+            program.working_since_s = self._monotonic_s()
 
         if not self._conditions.instruction(program.namespec).has_checks:
             self._programs.set_health(program, HealthState.NONE)
@@ -172,6 +175,9 @@ class HealthTracker:
             return False
         program.health_restarts_s = (*self._recent_restarts_s(program), self._monotonic_s())
         self._programs.update(program, health_restarts=run.health_restarts + 1)
+        if not has_worked:
+            program.working_since_s = None  # without a readiness check, it has only seemed to work
+
         least = HOST_FAILURES_MAX if run.failures and not has_worked else 0
         if self.count_failure(program, program.health_since_s, run.health_reason, least):
             program.is_health_restarting = True
@@ -193,11 +199,31 @@ class HealthTracker:
         if instruction.counts_failures:
             failures = max(least, _earlier_failures(program, at_s) + 1)
         self._programs.update(program, failures=failures, error=error[:ERROR_LENGTH_MAX])
+        self.blame_stopped_sibling(program)
+
         if instruction.is_scheduled or (
             failures >= HOST_FAILURES_MAX and self._conditions.has_master
         ):
             return False
         return not (instruction.reports_crashes and self._conditions.is_connected())
+
+    def blame_stopped_sibling(self, program: Program) -> None:
+        """Mark a failure as disturbed while an operator keeps a required program stopped.
+
+        A web server may notice only after minutes that its database is gone. The mark outlasts the
+        stop, so the application does not move at the moment when the database is started again.
+        """
+        if not self._conditions.instruction(program.namespec).is_service:
+            return
+
+        for sibling in self._conditions.group_of(program.namespec):
+            if not sibling.is_required:
+                continue
+            is_stopped_here = self._programs.get(sibling.namespec).local_stop is not None
+            if sibling.is_stopped or (is_stopped_here and not sibling.assigned_to):
+                program.working_since_s = None  # however long it has worked
+                self._programs.set_disturbance(program, Disturbance.STOP)
+                return
 
     def _recent_restarts_s(self, program: Program) -> list[float]:
         since_s = self._monotonic_s() - HEALTH_RESTART_WINDOW_S

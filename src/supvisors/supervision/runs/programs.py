@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     PROGRAMS_MAX,
+    Disturbance,
     HealthState,
     Origin,
     Phase,
@@ -16,6 +17,7 @@ from supvisors.domain.runs import (
     Run,
     UpdateStage,
 )
+from supvisors.supervision.runs.disturbances import OperatorActions
 
 ERROR_LENGTH_MAX: Final = 200
 
@@ -40,6 +42,10 @@ class Program:
         is_autostart_over: `autostart` does not apply until its group is added again.
         has_process, is_running: its active run has a process, and that process is RUNNING.
         spawned_s: when its current or last process was spawned or adopted.
+        working_since_s: when its current process first became ready, or None if it has not.
+        has_retries_left: its last run has failed before Supervisor had used up `startretries`.
+        stopped_here_s: when `supervisorctl stop` last stopped it, unless `supervisorctl start` on
+            this host has followed.
         exit_phase: while it waits for `autorestart`, the phase that its last exit would give.
         health_since_s: when it entered its health state.
         health_restarts_s: when it was recently restarted as UNHEALTHY.
@@ -57,6 +63,9 @@ class Program:
     has_process: bool = False
     is_running: bool = False
     spawned_s: float | None = None
+    working_since_s: float | None = None
+    has_retries_left: bool = False
+    stopped_here_s: float | None = None
     exit_phase: Phase | None = None
     health_since_s: float = 0.0
     health_restarts_s: tuple[float, ...] = ()
@@ -83,6 +92,7 @@ class ProgramTable:
     The attributes spare supervisord from visiting all programs in each iteration of its loop.
 
     Attributes:
+        operator_actions: from which `Run.disturbance` is derived when a process ends.
         self_fenced: the `self_fence_s` of each active run that has one, by namespec.
         stops_version: changes whenever the `local_stop` of a program does.
         updated: the reports of the last runs whose local stop has turned out to be an update.
@@ -94,6 +104,7 @@ class ProgramTable:
         self._programs: dict[str, Program] = {}
         self._changed: dict[str, None] = {}
         self._stages: Mapping[str, UpdateStage] = {}
+        self.operator_actions = OperatorActions()
         #: The highest run ID of any program whose record was dropped.
         self._dropped_run_id = 0
         self.self_fenced: dict[str, int] = {}
@@ -189,11 +200,14 @@ class ProgramTable:
         program = self.add(namespec)
         self.updated.pop(namespec, None)
         program.was_taken = program.is_released = False
+        program.has_retries_left = False
         program.is_autostart_over = True
         program.generation = max(program.generation, run.generation)
         self.set_local_stop(program, None)
         if (previous := program.run) and (previous.health_restarts or previous.error):
             run = replace(run, health_restarts=previous.health_restarts, error=previous.error)
+        if previous and previous.disturbance and previous.incarnation == self._incarnation:
+            run = replace(run, disturbance=previous.disturbance)
         self.put(ProgramReport(namespec, run.run_id, run))
 
     def begin_successor(self, program: Program, run: Run) -> None:
@@ -225,7 +239,29 @@ class ProgramTable:
         """Record that the program's run has no process at the moment."""
         program.has_process = False
         program.is_running = False
+        self._revise_disturbance(program)
         self.set_health(program, HealthState.NONE)
+
+    def _revise_disturbance(self, program: Program) -> None:
+        run = program.run
+        since_s = program.working_since_s
+        program.working_since_s = None
+
+        # A process that has never worked leaves the explanation of the earlier failures in place.
+        if run is None or since_s is None:
+            return
+
+        until_s = self._monotonic_s()
+        if run.health is HealthState.UNHEALTHY:
+            until_s = program.health_since_s
+        disturbance = self.operator_actions.disturbance(
+            program.namespec, run.disturbance, since_s=since_s, until_s=until_s
+        )
+        self.set_disturbance(program, disturbance)
+
+    def set_disturbance(self, program: Program, disturbance: Disturbance) -> None:
+        if program.run is not None and program.run.disturbance is not disturbance:
+            self.update(program, disturbance=disturbance)
 
     def set_health(self, program: Program, health: HealthState, reason: str = "") -> None:
         run = program.run

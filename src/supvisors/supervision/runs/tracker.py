@@ -18,6 +18,7 @@ from supvisors.domain.runs import (
     ACTIVE_PHASES,
     ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
+    Disturbance,
     Instruction,
     Instructions,
     Origin,
@@ -34,6 +35,10 @@ from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, LocalStop, Pro
 
 #: A deferred `autorestart` waits this long for a new master, which covers an election.
 MASTER_WAIT_S: Final = 20
+#: Supervisor's default for `startretries`.
+DEFAULT_RETRIES: Final = 3
+#: Ten retries take about a minute. A higher `startretries` means "never give up".
+DELIBERATE_RETRIES_MAX: Final = 10
 
 REPLACED_BY_UPDATE: Final = ACTIVE_PHASES | {Phase.CRASHED, Phase.RESTART_DUE, Phase.START_FAILED}
 _FINAL: Final = (Phase.COMPLETED, Phase.CRASHED, Phase.START_FAILED, Phase.STOPPED_BY_COMMAND)
@@ -69,7 +74,7 @@ class RunTracker:
         self.conditions = StartConditions(is_connected)
         self.health = HealthTracker(self.programs, self.conditions, monotonic_s)
         self.permit = Permit(self.programs, self.conditions, monotonic_s)
-        self.failover = FailoverPolicy(incarnation, self.programs, self.conditions)
+        self.failover = FailoverPolicy(incarnation, self.programs, self.conditions, monotonic_s)
         self._wall_ns = wall_ns
         self._monotonic_s = monotonic_s
         self._timestamp = 0
@@ -98,6 +103,8 @@ class RunTracker:
         for each in instructions.programs:
             if self.conditions.is_unchecked(each.namespec):
                 self.programs.add(each.namespec).is_autostart_over = True
+            self._follow_other_hosts(each)
+
         spawned = (each for each in self.programs if each.has_process)
         previous = [(each, self.instruction(each.namespec)) for each in spawned]
         self.conditions.set_instructions(instructions, self._monotonic_s())
@@ -107,6 +114,24 @@ class RunTracker:
         self._rules_digest = instructions.rules_digest
         for program, before in previous:
             self.health.apply_instruction(program, before, is_reload=is_reload)
+
+    def _follow_other_hosts(self, new: Instruction) -> None:
+        """Apply what a new instruction shows about the other hosts to the local disturbances."""
+        # An operator has stopped a database that may run elsewhere, under `failover = spread`.
+        if new.is_stopped and not self.instruction(new.namespec).is_stopped:
+            self.record_operator_action(new.namespec, Disturbance.STOP)
+
+        # The program has left. If it fails over to this host next month, that is a new beginning.
+        if new.assigned_to:
+            self.programs.set_disturbance(self.programs.get(new.namespec), Disturbance.NONE)
+
+    def record_operator_action(self, namespec: str, kind: Disturbance) -> None:
+        """Record an operator's STOP or SIGNAL, before it takes effect; see `disturbances.py`."""
+        instruction = self.instruction(namespec)
+
+        # No other program depends on a running job.
+        if instruction.is_service and not instruction.is_scheduled:
+            self.programs.operator_actions.record(namespec, kind, self._monotonic_s())
 
     # --- starts ----------------------------------------------------------------------------
 
@@ -216,6 +241,24 @@ class RunTracker:
             self.programs.end(program, phase)
         return program.active_run is not None
 
+    def hand_over_retries(self, namespec: str, failures: int, startretries: int) -> bool:
+        """Return whether Supervisor should give up on a start early, so that the master retries.
+
+        Args:
+            failures: how often the current start has failed.
+            startretries: Supervisor's option of that name.
+        """
+        if startretries <= DELIBERATE_RETRIES_MAX or failures <= DEFAULT_RETRIES:
+            return False
+
+        instruction = self.instruction(namespec)
+        is_retried = instruction.is_service and instruction.counts_failures
+        if not is_retried or instruction.is_disabled or not self.conditions.has_master:
+            return False
+
+        self.programs.get(namespec).has_retries_left = True
+        return True
+
     def awaits_restart(self, namespec: str) -> bool:
         """Return whether a process has exited or is stopping, and is going to be started again."""
         program = self.programs.get(namespec)
@@ -223,10 +266,15 @@ class RunTracker:
         return is_local or self._deferred_run(program) is not None
 
     def _deferred_run(self, program: Program) -> Run | None:
-        """Return the run whose `autorestart` was left to the master, unless that is obsolete."""
+        """Return the run whose restart or retry was left to the master, unless that is obsolete."""
         run = program.run
-        if run is None or run.phase is not Phase.RESTART_DUE or self.conditions.is_stopped(program):
+        if run is None or self.conditions.is_stopped(program):
             return None
+
+        has_failed = run.phase in (Phase.START_FAILED, Phase.CRASHED)
+        if run.phase is not Phase.RESTART_DUE and not (has_failed and program.has_retries_left):
+            return None
+
         instruction = self.instruction(program.namespec)
         is_held = instruction.is_disabled or instruction.surplus_of
         return None if instruction.assigned_to or is_held else run
@@ -245,16 +293,22 @@ class RunTracker:
         run = self.run(namespec)
         return run is not None and run.is_same(command)
 
-    def stop_by_command(self, namespec: str, command: RunCommand | None = None) -> bool:
+    def stop_by_command(
+        self, namespec: str, command: RunCommand | None = None, *, is_by_operator: bool = False
+    ) -> bool:
         """Record a stop that an agent commands; return whether the caller must stop the process.
 
         Args:
             command: identifies the run to stop, or is None for whichever run is active.
+            is_by_operator: it is part of an operator's command, such as `supvisors restart`.
         """
         if command is not None:
             self.cancel(namespec, command)
             if not self.is_last_run(namespec, command):
                 return False
+
+        if is_by_operator and self.is_active(namespec):
+            self.record_operator_action(namespec, Disturbance.STOP)
         phase = self._leaving_phase or Phase.STOPPED_BY_COMMAND
         return self.programs.end(self.programs.get(namespec), phase)
 
@@ -271,6 +325,9 @@ class RunTracker:
             is_trusted: the caller may change the desired state of the cluster.
         """
         program = self.programs.get(namespec)
+        if program.active_run is not None:
+            self.record_operator_action(namespec, Disturbance.STOP)
+
         if self._leaving_phase:
             self.programs.end(program, self._leaving_phase)
             return
@@ -288,6 +345,7 @@ class RunTracker:
         else:
             self.programs.end(program, Phase.STOPPED_UNTRUSTED)
         self.programs.set_local_stop(program, LocalStop(caller))
+        program.stopped_here_s = self._monotonic_s()
 
     def is_between_runs(self, namespec: str) -> bool:
         """Return whether a program does not run, but comes back unless an operator stops it.
@@ -390,6 +448,9 @@ class RunTracker:
         """Record that Supervisor has refused to spawn the process, or has stopped retrying."""
         program = self.programs.get(namespec)
         error = error[:ERROR_LENGTH_MAX]
+        if program.active_run is not None:
+            self.health.blame_stopped_sibling(program)
+
         if self._leaving_phase:
             self.programs.end(program, self._leaving_phase)
         elif program.run is not None and program.run.has_started:
@@ -420,6 +481,7 @@ class RunTracker:
             was_stopped = caller is not None and program.local_stop == LocalStop(caller)
             if was_stopped:
                 self.programs.set_local_stop(program, None)
+                program.stopped_here_s = None
             elif program.run.phase not in REPLACED_BY_UPDATE:
                 continue
             self.programs.forget_process(program)

@@ -331,3 +331,13 @@ def test_a_drain_does_not_wait_for_a_job_on_another_drained_host() -> None:
     cluster.ask_master("drain", "beta")
     cluster.ask_master("drain", "gamma")
     assert cluster.run_for(3) == ["stop shop:web at gamma", "start shop:web at alpha"]
+
+
+def test_supervisorctl_start_resumes_a_stopped_job_without_running_it(
+    cluster: ManagedCluster,
+) -> None:
+    succeed(cluster, "stop_process", JOB)
+    request = cluster.ask_master("start_process", JOB, is_from_supervisorctl=True)
+    assert cluster.run_for(10) == []
+    assert_succeeded(cluster, request)
+    assert cluster.run_for(50) == [START]
