@@ -111,9 +111,13 @@ class FailoverPolicy:
         if program.active_run is None or program.stopped_here_s is None:
             return False
 
+        # A running job must finish, and a disabled program could not start again.
         instruction = self._conditions.instruction(namespec)
+        if instruction.is_scheduled or instruction.is_init_job or instruction.is_disabled:
+            return False
+
         is_recent = self._monotonic_s() < program.stopped_here_s + DEPLOYMENT_MAX_S
-        return is_recent and instruction.is_started_from_other_host and not instruction.is_disabled
+        return is_recent and instruction.is_started_from_other_host
 
     def record_own_start(self, namespec: str) -> None:
         """Record a `supervisorctl start` on this host, which completes a local stop and start."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
 from supvisors.domain.runs import GroupRule, Instruction, Instructions, RunCommand
 from supvisors.supervision.runs.conditions import Rejection
+from supvisors.supervision.runs.failover import DEPLOYMENT_MAX_S, STOPPING_HOST_WAIT_S
 from supvisors.supervision.runs.tracker import RunTracker
 
 WEB = "shop:web"
@@ -70,3 +72,41 @@ def test_listed_service_can_start_in_place_if_its_application_cannot_move(runs: 
     runs.gone(WEB)
     runs.failover.release(WEB)
     assert runs.failover.why_not_in_place(WEB) is None
+
+
+@pytest.mark.parametrize(
+    ("fields", "after_s", "is_restarted"),
+    [
+        ({}, 300, True),
+        ({}, DEPLOYMENT_MAX_S, False),
+        ({"is_started_from_other_host": False}, 300, False),
+        ({"is_scheduled": True}, 300, False),
+    ],
+)
+def test_start_restarts_only_a_service_that_another_host_has_started_during_a_deployment(
+    fields: dict[str, Any], after_s: int, is_restarted: bool
+) -> None:
+    now_s = 0.0
+    runs = RunTracker("boot", int, monotonic_s=lambda: now_s)
+    runs.start_by_command(WEB, RunCommand("boot", 1))
+    runs.stop_locally(WEB)
+    runs.gone(WEB)
+
+    instruction = replace(Instruction(WEB, is_started_from_other_host=True), **fields)
+    runs.instruct(Instructions(programs=(instruction,)))
+    runs.start_by_command(WEB, RunCommand("boot", 2))
+    now_s += after_s
+    assert runs.failover.was_started_too_early(WEB) is is_restarted
+
+
+def test_start_waits_for_the_stopping_host_once_for_each_deployment_of_a_group() -> None:
+    now_s = 0.0
+    runs = RunTracker("boot", int, monotonic_s=lambda: now_s)
+    web = Instruction(WEB, assigned_to="alpha", is_stopped_elsewhere=True, keeps_running=True)
+    runs.instruct(Instructions(programs=(web, Instruction(JOB, is_init_job=True))))
+    assert [runs.failover.stopping_host(name) for name in (WEB, JOB)] == ["alpha", "alpha"]
+
+    runs.failover.give_up_waiting(JOB)
+    assert runs.failover.stopping_host(WEB) == ""
+    now_s += STOPPING_HOST_WAIT_S
+    assert runs.failover.stopping_host(WEB) == "alpha"
