@@ -89,8 +89,17 @@ def _hold(address: _Address, interface: str) -> None:
     if (index := indexes.get(interface)) is None:
         raise AddressError(f"there is no interface {interface}", f"use one of {', '.join(indexes)}")
     stopped, stop = os.pipe()  # an exception from a second signal would interrupt the removal
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT):
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT):
         signal.signal(number, lambda *_: os.write(stop, b"."))
+
+    # Ansible sends the signal for a reload to each process of a group by name. In a terminal,
+    # SIGHUP means that the session has ended.
+    if "SUPERVISOR_ENABLED" in os.environ:
+        for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+            signal.signal(number, signal.SIG_IGN)
+    else:
+        signal.signal(signal.SIGHUP, lambda *_: os.write(stop, b"."))
+
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as link:
         link.bind((interface, 0))
         link.setblocking(False)

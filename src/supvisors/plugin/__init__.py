@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.config import config_hook
+from supvisors.plugin.control.signal_commands import spare_floating_addresses
 from supvisors.plugin.control.start_commands import check_start_commands
 from supvisors.plugin.control.stop_commands import extend_stop_commands
 from supvisors.plugin.guard import Guard
@@ -35,6 +36,7 @@ _guard = Guard()
 _guard.wrap(config_hook.install, None)(_guard)
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(hide_own_programs, None)(_guard)
+_guard.wrap(spare_floating_addresses, None)(_guard)
 _guard.wrap(fix_content_length, None)()
 _guard.wrap(track_callers, None)()
 _assembly = Assembly(_guard)

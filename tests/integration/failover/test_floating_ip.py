@@ -100,6 +100,16 @@ def test_address_is_renewed_and_announced_until_the_program_stops(host: Host) ->
     assert not host.lifetimes()
 
 
+def test_address_outlasts_the_signals_of_a_reload_under_supervisor(host: Host) -> None:
+    process = host.spawn("env", "SUPERVISOR_ENABLED=1", PROGRAM, host.floating)
+    host.wait_announced()
+    for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+        process.send_signal(number)
+    with pytest.raises(subprocess.TimeoutExpired):
+        process.wait(0.5)
+    assert host.lifetimes()
+
+
 def test_address_with_a_prefix_is_neither_a_source_nor_the_primary_address(host: Host) -> None:
     own = f"{host.stem}1"
     process = host.hold(f"{host.floating}/{host.prefix}", "eth0")

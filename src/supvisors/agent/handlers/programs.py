@@ -25,6 +25,7 @@ from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.protocol.messages import Request
 from supvisors.core.reconciler.model import Reason, State
+from supvisors.domain.runs import ProgramKind
 from supvisors.text.signal_names import signal_name
 from supvisors.text.unknown_names import listed, unknown_name
 
@@ -92,6 +93,11 @@ def signal_programs(
     if control.AGENT in found or control.HTTP_SERVER in found:
         text = f"cannot signal {name}, which is part of Supvisors. Hint: use 'supvisors restart'"
         raise CommandRejectedError("FAILED", text)
+
+    # A reload of the application must not drop its address. Only a name for it alone selects it.
+    if others := {each: found[each] for each in found if not _is_floating_address(context, each)}:
+        found = others
+
     query = partial(RemoteQuery, action="signal", argument=known)
     parts = {
         f"{namespec} on {host}": partial(query, address=host, namespec=namespec)
@@ -113,6 +119,10 @@ def signal_programs(
         raise CommandRejectedError("FAILED", f"{text}; failed for {failed}. Hint: {hint}")
 
     return Parallel(parts, result)
+
+
+def _is_floating_address(context: CommandContext, namespec: str) -> bool:
+    return any(each.info.kind is ProgramKind.FLOATING_ADDRESS for each in context.infos(namespec))
 
 
 def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferred[ControlBody]:

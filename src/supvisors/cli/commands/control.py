@@ -240,8 +240,9 @@ def signal(
 ) -> None:
     """Send a signal to all copies of a program.
 
-    Child processes do not receive the signal. If a copy cannot be reached, the others still
-    receive it, and the command exits with status 1.
+    Child processes do not receive the signal, and a floating address receives it only if you name
+    its process. If a copy cannot be reached, the others still receive it, and the command exits
+    with status 1.
     """
     try:
         known = signal_name(given)
