@@ -7,7 +7,8 @@ from supervisor.loggers import Logger
 from supervisor.poller import Poller
 from supervisor.process import ProcessGroupBase, Subprocess
 
-from supvisors.domain.sections import Section
+from supvisors.domain.runs import StartMode
+from supvisors.domain.sections import Section, UnreadOption
 from supvisors.plugin.config.config_hook import ExpandedOptions
 from supvisors.supervision.dispatcher import SocketMap
 
@@ -61,6 +62,7 @@ class ProcessConfig:
     supvisors_section: str
     supvisors_process_num: int
     supvisors_index: int
+    supvisors_start_mode: StartMode
     def __init__(self, options: ServerOptions, **params: object) -> None: ...
     def make_process(self, group: ProcessGroupBase | None = None) -> Subprocess: ...
 
@@ -133,6 +135,7 @@ class ServerOptions(Options):
     supvisors: ExpandedOptions
     supvisors_checks: dict[str, ExpandedOptions]
     supvisors_sections: Mapping[str, tuple[Section, ...]]
+    supvisors_unread_options: list[UnreadOption]
     supvisors_option_names: dict[str, str]
     def __init__(self) -> None: ...
     def read_config(self, fp: str | IO[str]) -> _SupervisordSection: ...

@@ -206,13 +206,17 @@ class Agent:
         self._commands = CommandRunner(
             self._command_context, self.handle, self._control_socket.call_http_server, records
         )
-        self._sections = SectionWatch(settings.local.name, self._commands.run)
+        self._sections = SectionWatch(
+            settings.local.name, self._commands.run, lambda name: bool(core.infos(name))
+        )
         self._watch = SupervisordWatch(settings.local.name, hello, link, core, log)
         self._actions = LocalActions(
             self._watch,
             self.handle,
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
-            HostMaintenance(hello, is_member=settings.is_member).perform,
+            HostMaintenance(
+                hello, self._rules.describe_starts, is_member=settings.is_member
+            ).perform,
             lambda count: check_director(config.settings, peers.engine.host_keys(), count, log),
             partial(renew_guards, os.path.dirname(hello.pid_table_path), hello.boot),
             log,
@@ -551,7 +555,7 @@ class Agent:
             *(self._table_writer.warnings() if self._table_writer is not None else ()),
             *self._rules.file_warnings(),
             *self._sections.warnings(
-                self._link.status.written,
+                self._link.status,
                 self._rules.sections,
                 is_director=self._rules.is_director(self._name()),
             ),

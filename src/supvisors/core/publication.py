@@ -125,12 +125,13 @@ class StatusPublisher:
         before = process.status
         after = self._processes.refresh(process)
         health = self._processes.refresh_health(process)
+        has_new_rule = self._processes.take_rule_change(process)
         self._note_conflict(process)
         if after != before:
             self._outbox.emit(Publish(after, facts=_facts_of(process), gone=not process.infos))
         elif not process.infos:
             self._outbox.emit(PublishRemoval(after))
-        elif not health:
+        elif not health and not has_new_rule:
             return False
         for status in health:
             self._outbox.emit(Publish(status))

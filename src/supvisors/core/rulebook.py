@@ -67,9 +67,6 @@ NO_RULES: Final[RuleBook] = _NoRules()
 RulesParser = Callable[[RulesRecord], RuleBook | None]
 
 
-def is_automatic(rules: RuleBook, application: str, name: str) -> bool:
+def is_automatic(application: ApplicationRule, process: ProcessRule) -> bool:
     """Return whether the rules start a process without an operator's command."""
-    return (
-        rules.application(application).start_sequence > 0
-        and rules.process(application, name).start_sequence > 0
-    )
+    return application.start_sequence > 0 and process.start_sequence > 0

@@ -6,13 +6,13 @@ State codes are part of the protocol: new ones may be added, but existing ones n
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum, StrEnum
 from typing import Final
 
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import BY_NOTHING, ProcessCause, ProgramKind
+from supvisors.domain.runs import BY_NOTHING, ProcessCause, ProgramKind, StartMode
 
 # The plugin needs these types and cannot import this module. Clients import all states from here.
 from supvisors.domain.runs import CauseCode as CauseCode
@@ -239,6 +239,7 @@ class ProcessInfo:
         index: `process_num` minus `numprocs_start`, or None if its name does not use `process_num`.
         program: the name in its `[program:x]` section, or '' if that is not known.
         has_log: some of its output goes to a file, so `supvisors tail` can show it.
+        start_mode: None if it is not known, as under the plugin of 3.0.0b1.
     """
 
     group: str
@@ -256,6 +257,7 @@ class ProcessInfo:
     program: str = ""
     has_log: bool = True
     kind: ProgramKind = ProgramKind.SERVER
+    start_mode: StartMode | None = None
 
     @property
     def namespec(self) -> str:
@@ -534,6 +536,9 @@ class ProcessRule:
         infers_required: it has `failover` and a start sequence, and no explicit `required`.
         has_no_dependents: under `failover`, its application uses `requires`, but not for it.
         schedule: the cron expression of a scheduled job, which applies in `timezone`, or ''.
+        overrides_autostart: under `failover`, it has an explicit `start_sequence`, or another
+            program requires it.
+        start_mode: what `for_sections` has applied, if that has removed its start sequence.
     """
 
     required: bool = False
@@ -559,6 +564,46 @@ class ProcessRule:
     has_no_dependents: bool = False
     schedule: str = ""
     timezone: str = "UTC"
+    overrides_autostart: bool = False
+    start_mode: StartMode = StartMode.AUTOMATIC
+
+    def for_sections(self, infos: Iterable[ProcessInfo]) -> ProcessRule:
+        """Return the rule without its automatic start, if the sections of all hosts exclude that.
+
+        One host is not enough: it may be outdated, or a standby with `autostart = false`.
+        """
+        modes = set()
+        for info in infos:
+            if info.start_mode is StartMode.AUTOMATIC:
+                return self
+            modes.add(info.start_mode)
+
+        for mode in (StartMode.BY_COMMAND, StartMode.SCHEDULED):
+            if mode in modes:
+                return self.for_start_mode(mode)
+        return self
+
+    def for_start_mode(self, mode: StartMode) -> ProcessRule:
+        """Return the rule without its automatic start, if one host's section excludes that."""
+        if mode is StartMode.AUTOMATIC or self.start_sequence <= 0:
+            return self
+        if mode is StartMode.BY_COMMAND and (self.overrides_autostart or not self.has_failover):
+            return self
+
+        # A server that an operator has started fails over, but a job is never repeated.
+        strategy = self.running_failure_strategy
+        if mode is StartMode.SCHEDULED:
+            strategy = RunningFailureStrategy.CONTINUE
+
+        return replace(
+            self,
+            start_mode=mode,
+            start_sequence=0,
+            stop_sequence=self.stop_rank,
+            required=False,
+            infers_required=False,
+            running_failure_strategy=strategy,
+        )
 
     def for_kind(self, kind: ProgramKind) -> ProcessRule:
         """Return the rule with the default that depends on the program's Supervisor section."""

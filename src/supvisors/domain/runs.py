@@ -42,6 +42,16 @@ class ProgramKind(StrEnum):
     FLOATING_ADDRESS = "floating_address"
 
 
+class StartMode(StrEnum):
+    """When a program should start, as far as the sections of its group reveal it."""
+
+    AUTOMATIC = "automatic"
+    #: It has `autostart = false`, unlike another program of its group.
+    BY_COMMAND = "by_command"
+    #: It has `schedule`, which the cluster's rules may not know.
+    SCHEDULED = "scheduled"
+
+
 class Origin(StrEnum):
     """Who or what started a run of a program."""
 

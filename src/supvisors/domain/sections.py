@@ -5,20 +5,28 @@ The plugin collects them without validation, and `rules/sections.py` reads them.
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Mapping
+from difflib import get_close_matches
 from typing import Final, NamedTuple
 
-from supvisors.domain.runs import ProgramKind
+from supvisors.domain.runs import ProgramKind, StartMode
 
-#: The names of the elements in `rules/table.py` and `rules/checks.py`, and `floating_address`.
-RULE_OPTIONS: Final = frozenset(
-    "addresses apart distributed distribution expected_loading extra_args failover "
-    "floating_address identifiers instances liveness loading memory_limit operational_status "
-    "readiness reference required requires restart_limit running_failure_strategy schedule "
-    "self_fence start_sequence starting_failure_strategy starting_strategy stop_sequence timezone "
+#: The elements of an application in `rules/table.py`, and `floating_address`.
+GROUP_OPTIONS: Final = frozenset(
+    "addresses distributed distribution failover floating_address identifiers operational_status "
+    "requires restart_limit running_failure_strategy self_fence start_sequence "
+    "starting_failure_strategy starting_strategy stop_sequence".split()
+)
+#: The elements of a program in `rules/table.py` and `rules/checks.py`.
+PROGRAM_OPTIONS: Final = frozenset(
+    "addresses apart expected_loading extra_args identifiers instances liveness loading "
+    "memory_limit readiness reference required requires restart_limit running_failure_strategy "
+    "schedule self_fence start_sequence starting_failure_strategy stop_sequence timezone "
     "wait_exit".split()
 )
+RULE_OPTIONS: Final = GROUP_OPTIONS | PROGRAM_OPTIONS
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"
 
@@ -47,9 +55,39 @@ class Section(NamedTuple):
         return bool(re.search(self.process, name)) if self.is_pattern else name == self.process
 
 
+class UnreadOption(NamedTuple):
+    """An option that is in no `Section`, although it has or resembles the name of a rule option.
+
+    Attributes:
+        value: it may be a secret, so no message shows it.
+        has_failover: its section belongs to an application with `failover`.
+    """
+
+    header: str
+    file: str
+    line: int
+    name: str
+    value: str
+    has_failover: bool
+
+
 #: By group, its own section and then those of its programs. Without `failover` there are none.
 GroupSections = Mapping[str, tuple[Section, ...]]
 NO_SECTIONS: Final[GroupSections] = {}
+#: By group and process name.
+StartModes = Mapping[str, Mapping[str, StartMode]]
+
+
+@functools.lru_cache(maxsize=256)
+def similar_option(name: str) -> str:
+    """Return the rule option of which an unknown option may be a misspelling, or ''."""
+    closest = get_close_matches(name, RULE_OPTIONS, n=1, cutoff=0.8)
+    return closest[0] if closest and name not in RULE_OPTIONS else ""
+
+
+def is_schedule(name: str, value: str) -> bool:
+    """Return whether an option is `schedule`, or a cron expression under a name like `shedule`."""
+    return name == "schedule" or (similar_option(name) == "schedule" and len(value.split()) == 5)
 
 
 def written_values(sections: tuple[Section, ...]) -> dict[tuple[str, str], str]:

@@ -33,6 +33,7 @@ from supvisors.plugin.config.config_hook import (
     section_of,
     working_directory,
 )
+from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.notify_socket import VARIABLES
 from supvisors.plugin.control.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
@@ -234,8 +235,9 @@ class SupervisorActions:
             return log.read(count, -count, 0).text
         except OSError as error:
             # Supervisor creates the log at the first start, for which a job may wait for a month.
-            is_job = self._tracker.instruction(namespec).is_scheduled
-            if error.errno == errno.ENOENT and is_job and not hooks.process.laststart:
+            is_scheduled = self._tracker.instruction(namespec).is_scheduled
+            may_be_idle = is_scheduled or is_job(hooks.process.config)
+            if error.errno == errno.ENOENT and may_be_idle and not hooks.process.laststart:
                 nothing = LogPiece(text="", offset=0, file_id=0, more=False, gap=False)
                 return json.dumps(nothing) if position else nothing.text
 

@@ -215,12 +215,13 @@ class Assembly:
         return [asdict(problem) for problem in (*problems, update) if problem]
 
     def _rule_sections(self) -> dict[str, Any]:
-        """Return the fields `written` and `loaded` of a `WarningsFrame`."""
+        """Return the fields `written`, `loaded` and `unread` of a `WarningsFrame`."""
         groups = self._supervisord.process_groups
         written = self._supervisord.options.supvisors_sections
         return {
             "written": {name: each for name, each in written.items() if name in groups},
             "loaded": [name for name, group in groups.items() if sections_of(group.config)],
+            "unread": self._supervisord.options.supvisors_unread_options,
         }
 
     def _forward_log_reopening(self) -> None:

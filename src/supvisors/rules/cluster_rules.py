@@ -143,11 +143,14 @@ class ClusterRules:
         rule = managed.default_process_rule if program is None else program.rule
         if rule.self_fence == AUTO:
             rule = dataclasses.replace(rule, self_fence=self.auto_fence_s)
+        if rule.has_failover and program is not None and "start_sequence" in program.lines:
+            rule = dataclasses.replace(rule, overrides_autostart=True)
         if rule.has_failover and self._entries:
             namespec = f"{application}:{name}"
             has_dependents = f":{name}" in managed.entries or namespec in managed.entries
-            if rule.infers_required and (has_dependents or namespec in self._entries):
-                rule = dataclasses.replace(rule, required=True)
+            if has_dependents or namespec in self._entries:
+                is_required = rule.required or rule.infers_required
+                rule = dataclasses.replace(rule, required=is_required, overrides_autostart=True)
             if managed.entries and not has_dependents:
                 rule = dataclasses.replace(rule, has_no_dependents=True)
         if managed.rule.distribution is not Distribution.ALL_INSTANCES and rule.is_by_index:

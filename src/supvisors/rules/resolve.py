@@ -201,6 +201,13 @@ def _process_rule(
     if "schedule" in values:
         _check_job(program, inherited, values, diagnostics)
         fields.update(start_sequence=0, running_failure_strategy=RunningFailureStrategy.CONTINUE)
+    elif "timezone" in program.values:
+        diagnostics.add_warning(
+            program.lines["timezone"],
+            join(program.path, "timezone"),
+            "this element has no effect, because the program has no schedule",
+            "Add <schedule>, or remove <timezone>",
+        )
     fields["requires"] = tuple(dict.fromkeys((*fields["requires"], *inherited["requires"])))
     if fields.get("wait_exit"):
         for name in _CHECKS:

@@ -1,4 +1,4 @@
-"""Describes in plain words which faults move an application that has `failover`."""
+"""Describes in plain words what an application with `failover` starts, and which faults move it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.domain.model import ApplicationRule, CheckKind, ProcessRule
-from supvisors.domain.runs import FENCE_MARGIN, ProgramKind
+from supvisors.domain.runs import FENCE_MARGIN, ProgramKind, StartMode
+from supvisors.domain.sections import StartModes
 
 #: A sentence names at most this many programs.
 NAMES_MAX: Final = 6
@@ -56,6 +57,27 @@ def describe_moves(
         f"{max(times_s) * FENCE_MARGIN:.0f} s."
         for group, times_s in fenced.items()
     ]
+
+
+def describe_starts(rules: _Rules, modes: StartModes) -> list[str]:
+    """Return the lines of a preview that say which programs with `failover` start by themselves."""
+    automatic = []
+    by_command = []
+    for group, programs in sorted(modes.items()):
+        application = rules.application(group)
+        if not application.failover:
+            continue
+        for name, mode in sorted(programs.items()):
+            if mode is StartMode.SCHEDULED:
+                continue
+            rule = rules.process(group, name).for_start_mode(mode)
+            if rule.start_sequence > 0 and application.start_sequence > 0:
+                automatic.append(f"{group}:{name}")
+            elif not rule.schedule:
+                by_command.append(f"{group}:{name}")
+
+    lists = {"start automatically": automatic, "start only by command": by_command}
+    return [f"{title}: {', '.join(names)}" for title, names in lists.items() if names]
 
 
 def _describe(

@@ -35,12 +35,6 @@ def unknown_name(
     return f"no {what} is named '{name}'{hint}"
 
 
-def intended_name(name: str, known: Iterable[str]) -> str:
-    """Return the known name of which `name` is probably a misspelling, or ''."""
-    closest = get_close_matches(name, known, 1, 0.8)
-    return closest[0] if closest and closest[0] != name else ""
-
-
 def listed(names: Sequence[str]) -> str:
     """Return the first few names, for a message."""
     return ", ".join(names[:KNOWN_MAX]) + (" …" if len(names) > KNOWN_MAX else "")

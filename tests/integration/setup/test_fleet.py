@@ -199,7 +199,7 @@ def the_preview_reports_a_misspelled_rule_option(hosts: LiveCluster) -> None:
     usual = shop("stopwaitsecs = 9")
     write(hosts, f"{usual}{MAIL}failovr = together\n", "alpha")
     preview = run_command(hosts, partial(fleet.update, dry_run=True))
-    assert_mentions(preview, "[program:mail] failovr", "if you meant failover")
+    assert_mentions(preview, "alpha", "[program:mail] failovr", "If you meant failover")
     write(hosts, usual, "alpha")
 
 

@@ -120,7 +120,9 @@ class _NoFiles:
     def check(self, text: bytes, file: str, processes: object) -> NoReturn:
         raise CommandRejectedError("FAILED", "no rules are accepted here")
 
-    def check_sections(self, step: str, hosts: object, processes: object) -> None:
+    def check_sections(
+        self, step: str, hosts: object, processes: object, elsewhere: object
+    ) -> None:
         """Return no change, because these hosts have no Supervisor files."""
 
     def source_of(self, application: str) -> str:

@@ -371,7 +371,9 @@ class _RulesFile:
         record = RulesRecord(digest=text.decode(), file=file)
         return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
 
-    def check_sections(self, step: str, hosts: object, processes: object) -> None:
+    def check_sections(
+        self, step: str, hosts: object, processes: object, elsewhere: object
+    ) -> None:
         """Return no change, because these hosts have no Supervisor files."""
 
     def source_of(self, application: str) -> str:

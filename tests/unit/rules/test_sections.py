@@ -9,10 +9,13 @@ import pytest
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.config import ConfigError
-from supvisors.domain.runs import ProgramKind
-from supvisors.domain.sections import RULE_OPTIONS
+from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.runs import ProgramKind, StartMode
+from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS
+from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.checks import CHECK_ELEMENTS
+from supvisors.rules.ignored_options import ignored_options
 from supvisors.rules.summary import describe_moves
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS, ElementRow
 from tests.support.live.harness import BASE
@@ -55,8 +58,8 @@ def spellings(row: ElementRow) -> tuple[str, str]:
 
 
 def test_the_plugin_collects_every_element() -> None:
-    names = {row.name for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
-    assert {*names, *CHECK_ELEMENTS, "floating_address"} == RULE_OPTIONS
+    assert {*(row.name for row in APPLICATION_ELEMENTS), "floating_address"} == GROUP_OPTIONS
+    assert {*(row.name for row in PROGRAM_ELEMENTS), *CHECK_ELEMENTS} == PROGRAM_OPTIONS
 
 
 @pytest.mark.parametrize(("option", "element"), list(map(spellings, APPLICATION_ELEMENTS)))
@@ -107,7 +110,6 @@ def test_a_program_without_a_group_is_an_application(tmp_path: Path) -> None:
         (shop(web="timezone = localtime"), ("shop.conf:7", "master")),
         (shop("floating_address = 0.0.0.0"), ("shop.conf:4", "wildcard")),
         (shop(web="timezone = Mars"), ("shop.conf:7", "Europe/Paris")),
-        (shop(web="failover = spread"), ("shop.conf:7", "[group:")),
         (shop("floating_address = shop", failover="together"), ("shop.conf:4", "192.0.2.50")),
         (shop("floating_address = 192.0.2.50"), ("shop.conf:4", "failover = together")),
     ],
@@ -140,3 +142,82 @@ def test_ignored_options_cause_warnings(tmp_path: Path) -> None:
     typo, ignored = ignored_option_warnings(read(tmp_path, text.replace("failover", "failovr")))
     assert_mentions(typo, "shop.conf:3", "failovr", "meant failover")
     assert_mentions(ignored, "shop.conf:7", "readiness", "no failover")
+
+
+def ignored(directory: Path, text: str) -> list[str]:
+    reading = read(directory, text)
+    return list(map(str, ignored_options(reading.unread_options, reading.rule_sections)))
+
+
+@pytest.mark.parametrize(
+    ("text", "facts"),
+    [
+        (shop(web="shedule = 0 0 * * *"), ("shop.conf:7", "meant schedule")),
+        (shop(web="livenes = tcp=80"), ("shop.conf:7", "meant liveness")),
+        (shop(web="require = :db"), ("shop.conf:7", "meant requires")),
+        (shop("floating-address = 192.0.2.50"), ("shop.conf:4", "meant floating_address")),
+        (shop().replace("failover", "failvoer"), ("shop.conf:3", "meant failover")),
+        (shop(web="failover = spread"), ("shop.conf:7", "[group:")),
+        (shop(web="floating_address = 192.0.2.50"), ("shop.conf:7", "[group:")),
+        (shop("readiness = tcp=80"), ("shop.conf:4", "[program:")),
+        (shop(web="timezone = UTC"), ("shop.conf:7", "no schedule")),
+        (shop(web="wait_exit = true\nliveness = tcp=80"), ("shop.conf:8", "Remove liveness")),
+        ("[program:web]\ncommand = true\nmemory_limit = 1GB", ("shop.conf:3", "no failover")),
+    ],
+)
+def test_an_ignored_option_has_its_line_and_fix(
+    text: str, facts: tuple[str, ...], tmp_path: Path
+) -> None:
+    (problem,) = ignored(tmp_path, text)
+    assert_mentions(problem, *facts)
+
+
+def test_the_options_of_other_plugins_are_allowed(tmp_path: Path) -> None:
+    options = "scheduler = celery\nscheduled = true\ninstance = 3\ndependent_startup = true\n"
+    other = "[program:other]\ncommand = true\naddress = 192.0.2.1\n"
+    assert ignored(tmp_path, shop(web=options) + other) == []
+    assert (
+        start_mode_of(read(tmp_path, shop(web=options)).configs["shop:web"]) is StartMode.AUTOMATIC
+    )
+
+
+def test_a_schedule_implies_failover_without_a_group(tmp_path: Path) -> None:
+    rules = from_options(tmp_path, "[program:job]\ncommand = true\nschedule = 0 0 * * *\n")
+    assert rules.application("job").is_spread
+    assert rules.process("job", "job").schedule
+
+
+@pytest.mark.parametrize(
+    ("web", "tool", "started"),
+    [
+        ("", "autostart = false", ["web"]),
+        ("", "autostart = false\nstart_sequence = 1", ["tool", "web"]),
+        ("requires = :tool", "autostart = false", ["tool", "web"]),
+        ("autostart = false", "autostart = false", ["tool", "web"]),
+        ("autostart = false", "schedule = 0 0 * * *", ["web"]),
+    ],
+)
+def test_autostart_selects_the_programs_that_start(
+    web: str, tool: str, started: list[str], tmp_path: Path
+) -> None:
+    text = shop("floating_address = 192.0.2.50", web, "together").replace("= web", "= web, tool")
+    text += f"[program:tool]\ncommand = true\n{tool}\n"
+    rules = from_options(tmp_path, text)
+    configs = [each for name, each in read(tmp_path, text).configs.items() if "shop:" in name]
+    found = [
+        each.name
+        for each in configs
+        if rules.process("shop", each.name).for_start_mode(start_mode_of(each)).start_sequence
+    ]
+    assert sorted(found) == ["floating_address", *started]
+
+
+@pytest.mark.parametrize(
+    ("other", "sequence"), [(StartMode.BY_COMMAND, 0), (None, 0), (StartMode.AUTOMATIC, 1)]
+)
+def test_one_host_with_autostart_false_does_not_switch_a_program_off(
+    other: StartMode | None, sequence: int
+) -> None:
+    modes = (StartMode.BY_COMMAND, other)
+    infos = [ProcessInfo("shop", "web", ProcessState.STOPPED, start_mode=each) for each in modes]
+    assert from_xml().process("shop", "web").for_sections(infos).start_sequence == sequence

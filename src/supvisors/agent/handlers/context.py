@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence, Set
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, Protocol, TypeVar, overload
@@ -25,7 +25,13 @@ from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
-from supvisors.domain.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
+from supvisors.domain.model import (
+    AddressStatus,
+    ConciliationStrategy,
+    ExtraArgs,
+    ProcessRule,
+    StartingStrategy,
+)
 from supvisors.domain.runs import ProgramKind
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
@@ -111,7 +117,7 @@ class RulesChecker(Protocol):
         """Validate this host's rules files, which must not be older than the active rules."""
 
     def check_sections(
-        self, step: str, hosts: Mapping[str, str], processes: ProcessNames
+        self, step: str, hosts: Mapping[str, str], processes: ProcessNames, elsewhere: Set[str]
     ) -> CheckedRules | None:
         """Validate the rules after a step of `update_rules`; return None if nothing changes."""
 
@@ -173,6 +179,11 @@ class CommandContext:
     @cached_property
     def view(self) -> ClusterView:
         return self.make_view()
+
+    def process_rule(self, group: str, name: str, rules: RuleBook | None = None) -> ProcessRule:
+        """Return a process's rule as its sections modify it, under the active or other rules."""
+        rule = (rules or self.rules).process(group, name)
+        return rule.for_sections(each.info for each in self.infos(f"{group}:{name}"))
 
 
 @dataclass(frozen=True, slots=True)

@@ -584,7 +584,7 @@ def _unordered(context: CommandContext, named: str) -> list[ProcessStatus]:
 
 def _rules_of(context: CommandContext, application: str) -> dict[str, ProcessRule]:
     return {
-        lookup.name_of(status): context.rules.process(application, status.process_name)
+        lookup.name_of(status): context.process_rule(application, status.process_name)
         for status in _processes_of(context, application)
     }
 

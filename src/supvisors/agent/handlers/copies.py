@@ -23,6 +23,7 @@ from supvisors.domain.model import (
     ProcessState,
     process_index,
 )
+from supvisors.domain.runs import StartMode
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.
 LISTED_MAX: Final = 5
@@ -149,6 +150,7 @@ class _Expectation:
 
         # The cluster does not keep an unmanaged program, an init job or a scheduled job running.
         rule = self._rules.process(info.group, info.name)
+        rule = rule.for_sections(each.info for each in reports)
         if not self._rules.is_managed(info.group) or rule.wait_exit or rule.schedule:
             return None
 
@@ -173,6 +175,8 @@ class _Expectation:
         """Return whether a process that runs nowhere is expected to start."""
         if info.state is ProcessState.EXITED and info.expected:
             return False
+        if rule.start_mode is StartMode.BY_COMMAND:
+            return False  # after a failover, no host shows that a restore has completed
         application = self._rules.application(info.group)
         is_automatic = rule.start_sequence > 0 and application.start_sequence > 0
         return is_automatic or desired == "started"

@@ -69,7 +69,7 @@ def _member(
     context: CommandContext, namespec: str, status: SlotStatus | None
 ) -> results.ProcessReasonBody:
     application, _, process = namespec.partition(":")
-    rule = context.rules.process(application, process)
+    rule = context.process_rule(application, process)
     if rule.infers_required and (reports := context.infos(namespec)):
         rule = rule.for_kind(reports[0].info.kind)
 

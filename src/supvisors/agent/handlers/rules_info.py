@@ -40,7 +40,7 @@ def _process_rule(context: CommandContext, status: ProcessStatus) -> results.Nam
         "application_name": application,
         "process_name": name,
         "managed": context.rules.is_managed(application),
-        **of_process(context.rules.process(application, name), context.strategies),
+        **of_process(context.process_rule(application, name), context.strategies),
     }
 
 

@@ -59,7 +59,8 @@ def update_rules(context: CommandContext, step: str, text: str) -> RulesBody | D
 
     try:
         hosts = msgspec.json.decode(text, type=dict[str, str])
-        checked = context.rules_checker.check_sections(step, hosts, _processes(context))
+        elsewhere = {each.info.namespec for each in context.view.infos if each.address not in hosts}
+        checked = context.rules_checker.check_sections(step, hosts, _processes(context), elsewhere)
     except (msgspec.DecodeError, ValueError) as error:
         problem = f"invalid text ({error}). Hint: use 'supvisors cluster update'"
         raise CommandRejectedError("BAD_ARGUMENTS", problem) from error
@@ -172,10 +173,12 @@ def _will_start(
     old = context.rules
     group = status.application_name
     name = status.process_name
-    if status.addresses or not is_automatic(new, group, name):
+    if status.addresses:
+        return False
+    if not is_automatic(new.application(group), context.process_rule(group, name, new)):
         return False
 
-    if not is_automatic(old, group, name):
+    if not is_automatic(old.application(group), context.process_rule(group, name)):
         return True
 
     # A program that now has one instance ignores the stops of its former replicas.

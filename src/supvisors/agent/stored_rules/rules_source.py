@@ -6,7 +6,7 @@ import base64
 import os
 import time
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -15,7 +15,11 @@ import msgspec
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.context import CheckedRules, ProcessNames
 from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
-from supvisors.agent.stored_rules.section_rules import StoredSections
+from supvisors.agent.stored_rules.section_rules import (
+    StoredSections,
+    reject_unknown_entries,
+    without_unknown_entries,
+)
 from supvisors.config import ConfigError, Settings
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
@@ -24,7 +28,7 @@ from supvisors.daemon.tasks import read_in_thread
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
-from supvisors.domain.sections import GroupSections
+from supvisors.domain.sections import GroupSections, StartModes
 from supvisors.rules import (
     NO_XML,
     ClusterRules,
@@ -37,6 +41,7 @@ from supvisors.rules.changes import changes
 from supvisors.rules.diagnostics import file_of
 from supvisors.rules.lint import unmatched_programs
 from supvisors.rules.self_fence import auto_s
+from supvisors.rules.summary import describe_starts
 from supvisors.rules.table import BYTES_MAX
 from supvisors.rules.validation import validate_rules
 
@@ -163,14 +168,23 @@ class RulesSource:
         return self._check({file: text}, self.sections, processes)
 
     def check_sections(
-        self, step: str, hosts: Mapping[str, str], processes: ProcessNames
+        self, step: str, hosts: Mapping[str, str], processes: ProcessNames, elsewhere: Set[str]
     ) -> CheckedRules | None:
-        """Validate the rules after a step of `update_rules`; return None if nothing changes."""
+        """Validate the rules after a step of `update_rules`; return None if nothing changes.
+
+        Args:
+            elsewhere: the namespecs of the processes on the hosts that are not in `hosts`.
+        """
         written = {
             host: msgspec.json.decode(text, type=GroupSections)
             for host, text in hosts.items()
             if self.is_director(host)
         }
+        if step == "adopt":
+            written = without_unknown_entries(written, elsewhere)
+        elif step != "revert":
+            reject_unknown_entries(written, elsewhere)
+
         directors = filter(self.is_director, (each.name for each in self._settings().addresses))
         sections = self.sections.after(step, written, has_all_directors={*directors} <= {*written})
         if sections == self.sections:
@@ -187,6 +201,27 @@ class RulesSource:
             kinds={f"{g}:{name}": kind for g in changed for name, kind in changed[g].items()},
             deleted=frozenset(sections.groups).difference(*written.values()),
         )
+
+    def describe_starts(
+        self, written: GroupSections, modes: StartModes, changed: set[str]
+    ) -> list[str]:
+        """Return the lines of this host's preview that say which programs will start.
+
+        Args:
+            written, modes: the content of this host's files.
+            changed: the groups with new definitions. Those with new rules are described too.
+        """
+        rules: ClusterRules | None = self._active()
+        differing = self.sections.differing(written)
+        if differing and self.is_director(self._settings().local.name):
+            active = self._active()
+            files = {active.file: active.text} if active.text else NO_XML
+            rules = _parse_or_none(files, None, None, {**self.sections.effective, **differing})
+            changed = changed.union(differing)
+
+        if rules is None:
+            return []  # the preview of the rules reports the error
+        return describe_starts(rules, {name: modes[name] for name in changed if name in modes})
 
     def source_of(self, application: str) -> str:
         """Return the file and line of an application's rules, or '' if it has none."""

@@ -8,19 +8,27 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import itertools
 import json
 import time
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Set
 from typing import Final
 
 import msgspec
 
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.supervisord.tap_frames import WarningsFrame
 from supvisors.api.roles import Role
-from supvisors.domain.notice import Notice
+from supvisors.config import ConfigProblem
+from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.sections import GroupSections, Section, written_values
+from supvisors.rules.ignored_options import (
+    ignored_options,
+    unknown_requirements,
+    without_unknown_requirements,
+)
 from supvisors.rules.table import BYTES_MAX
 
 #: The pause before a failed adoption is repeated. A host that the rules name may join, for example.
@@ -133,14 +141,47 @@ def _location(sections: tuple[Section, ...], process: str, option: str) -> str:
     return next((f"{each.file}:{each.options[option][1]}" for each in having), "")
 
 
+def reject_unknown_entries(hosts: Mapping[str, GroupSections], elsewhere: Set[str]) -> None:
+    """Raise `CommandRejectedError` if `requires` names a process that its group lacks."""
+    known = set(elsewhere)
+    for groups in hosts.values():
+        for name, sections in groups.items():
+            known.update(f"{name}:{process}" for each in sections[:1] for process in each.kinds)
+
+    for host, groups in hosts.items():
+        for name, sections in groups.items():
+            for problem in unknown_requirements(name, sections, known.__contains__):
+                text = f"the rules were not changed, because they are invalid: {host}:{problem}"
+                raise CommandRejectedError("INCORRECT_PARAMETERS", text)
+
+
+def without_unknown_entries(
+    hosts: Mapping[str, GroupSections], elsewhere: Set[str]
+) -> dict[str, GroupSections]:
+    """Return the sections to adopt. After a boot, `requires = :reddis` must not block a service."""
+    return {
+        host: {
+            name: without_unknown_requirements(name, sections, elsewhere.__contains__)
+            for name, sections in groups.items()
+        }
+        for host, groups in hosts.items()
+    }
+
+
 class SectionWatch:
     """Compares this host's sections with the stored ones, and submits those of new groups.
 
     Args:
         run: runs a command on this agent.
+        exists: returns whether any host has the process with a namespec.
     """
 
-    def __init__(self, host: str, run: Callable[[Invocation], None]) -> None:
+    def __init__(
+        self, host: str, run: Callable[[Invocation], None], exists: Callable[[str], bool]
+    ) -> None:
+        self._exists = exists
+        #: The plugin's last report, and the ignored options in it.
+        self._ignored: tuple[WarningsFrame | None, list[ConfigProblem]] = None, []
         self._host = host
         self._run = run
         self._is_waiting = False
@@ -171,23 +212,51 @@ class SectionWatch:
         self._run(Invocation("adoption", "update_rules", ("adopt", text), record, role=Role.ADMIN))
 
     def warnings(
-        self, written: GroupSections, stored: StoredSections, *, is_director: bool
+        self, report: WarningsFrame, stored: StoredSections, *, is_director: bool
     ) -> Iterator[Notice]:
-        """Yield warnings about the groups whose options in this host's files are not in use."""
-        for name, sections in list(stored.differing(written).items())[:WARNINGS_MAX]:
+        """Yield warnings about the options in this host's files that are not in use."""
+        if report is not self._ignored[0]:
+            problems = ignored_options(report.unread, report.written)
+            self._ignored = report, list(itertools.islice(problems, WARNINGS_MAX))
+        yield from map(_ignored_notice, self._ignored[1])
+
+        for name, sections in list(stored.differing(report.written).items())[:WARNINGS_MAX]:
             _, error = self._attempts.get(name, (0, ""))
             if name in self._new and not error:
                 continue  # it is being adopted
-            file = sections[0].file if sections else "this host's configuration"
             if error:
                 title = f"{name} is not started: {error}"
                 hint = "correct the file, and run 'supvisors cluster update'"
                 yield Notice("rule_options_invalid", title, hint, name)
                 continue
-            hint = "run 'supvisors cluster update', or replace the file if it is outdated"
-            if not is_director:
-                hint = (
-                    f"rules come from the directors, so give one of them the same file and {hint}"
-                )
-            title = f"the rules for {name} in {file} differ from those in use"
-            yield Notice("rule_options_not_applied", title, hint, name)
+
+            # A member does not know the processes of other hosts.
+            unknown = next(unknown_requirements(name, sections, self._exists), None)
+            if unknown is not None and is_director:
+                yield _ignored_notice(unknown)
+                continue
+
+            yield _not_applied_notice(name, sections, stored, is_director=is_director)
+
+
+def _ignored_notice(problem: ConfigProblem) -> Notice:
+    hint = f"{as_hint(problem.hint)}, and run 'supvisors cluster update'"
+    return Notice("rule_option_ignored", problem.title, hint, f"{problem.file}:{problem.line}")
+
+
+def _not_applied_notice(
+    name: str, sections: tuple[Section, ...], stored: StoredSections, *, is_director: bool
+) -> Notice:
+    file = sections[0].file if sections else "this host's configuration"
+    title = f"the rules for {name} in {file} differ from those in use"
+
+    in_use = written_values(stored.groups.get(name, ()))
+    for section in sections:
+        if "schedule" in section.options and (section.process, "schedule") not in in_use:
+            title += f", so the schedule of [{section.header}] has no effect"
+            break
+
+    hint = "run 'supvisors cluster update', or replace the file if it is outdated"
+    if not is_director:
+        hint = f"rules come from the directors, so give one of them the same file and {hint}"
+    return Notice("rule_options_not_applied", title, hint, name)

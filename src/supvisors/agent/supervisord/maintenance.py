@@ -24,16 +24,19 @@ from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
 from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
-from supvisors.domain.sections import RULE_OPTIONS
-from supvisors.text.unknown_names import intended_name
+from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
+from supvisors.rules.ignored_options import ignored_options
 
 #: This must be shorter than the caller's timeout.
 _CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
 _VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
 _STDERR_LENGTH_MAX: Final = 300
+#: A rejected update names at most this many options.
+_PROBLEMS_MAX: Final = 3
 
 #: Sends an action and its keyword arguments to the plugin in supervisord.
 CallPlugin = Callable[..., Awaitable[DoneFrame]]
+DescribeStarts = Callable[[GroupSections, StartModes, set[str]], list[str]]
 
 
 class HostMaintenance:
@@ -43,9 +46,13 @@ class HostMaintenance:
 
     Args:
         hello: the first frame from supervisord, with the options that this agent uses.
+        describe_starts: see `RulesSource.describe_starts`.
     """
 
-    def __init__(self, hello: HelloFrame, *, is_member: bool = False) -> None:
+    def __init__(
+        self, hello: HelloFrame, describe_starts: DescribeStarts, *, is_member: bool = False
+    ) -> None:
+        self._describe_starts = describe_starts
         self._is_member = is_member
         self._hello = hello
         self._check: asyncio.Task[DoneFrame] | None = None
@@ -65,9 +72,15 @@ class HostMaintenance:
         done = await (do(action, digest=digest, step=step) if action == "update" else do(action))
         if done.fault or action != "reread":
             return done
-        return _result(self._reread_result(json.loads(done.result)))
 
-    def _reread_result(self, read: dict[str, Any]) -> RereadBody:
+        read = json.loads(done.result)
+        written = msgspec.json.decode(read["rules"], type=GroupSections)
+        unread = msgspec.convert(read.get("unread", ()), list[UnreadOption])
+        if problems := list(ignored_options(unread, written)):
+            return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
+        return _result(self._reread_result(read, written))
+
+    def _reread_result(self, read: dict[str, Any], written: GroupSections) -> RereadBody:
         """Return the changes that supervisord has found, with notes about manual steps."""
         old = self._hello.options
         new = read["options"]
@@ -84,13 +97,24 @@ class HostMaintenance:
                 f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
 
+        # These may belong to another plugin. The plugin of 3.0.0b1 reports nothing more.
         for option, header in read.get("option_names", {}).items():
-            if intended := intended_name(option, RULE_OPTIONS):
+            if intended := similar_option(option):
                 hint = f"if you meant {intended}, correct the spelling"
                 notes.append(f"warning: [{header}] {option} is unknown and ignored. Hint: {hint}")
 
+        modes = msgspec.convert(read.get("start_modes", {}), StartModes)
+        notes += self._describe_starts(written, modes, {*read["added"], *read["changed"]})
+
         rules = "" if self._is_member else read["rules"]  # they would be ignored
         return msgspec.convert({**read, "notes": notes, "rules": rules}, RereadBody)
+
+
+def _listed_problems(problems: list[ConfigProblem]) -> str:
+    text = " ".join(map(str, problems[:_PROBLEMS_MAX]))
+    if len(problems) > _PROBLEMS_MAX:
+        text += f" Run 'supvisors cluster check' for {len(problems) - _PROBLEMS_MAX} more."
+    return text
 
 
 def versions(hello: HelloFrame, package: str, supervisor_package: str) -> VersionsBody:

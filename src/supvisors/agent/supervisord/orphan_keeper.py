@@ -446,5 +446,6 @@ class OrphanKeeper:
             program=before.program,
             has_log=before.has_log,
             kind=before.kind,
+            start_mode=before.start_mode,
         )
         self._handle_input(change)

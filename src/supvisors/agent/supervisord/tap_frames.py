@@ -32,8 +32,8 @@ from supvisors.domain.model import (
     Timing,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport
-from supvisors.domain.sections import GroupSections
+from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport, StartMode
+from supvisors.domain.sections import GroupSections, UnreadOption
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 4
@@ -71,6 +71,7 @@ class ProcessFrame(msgspec.Struct):
     has_log: bool = True
     priority: int = DEFAULT_TIMING.priority
     kind: ProgramKind = ProgramKind.SERVER
+    start_mode: StartMode | None = None
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -227,11 +228,13 @@ class WarningsFrame(msgspec.Struct, tag="warnings"):
     Attributes:
         written: the options of supervisord's groups, as of its last reading of the files.
         loaded: the groups that had `failover` when they were loaded.
+        unread: the options of that reading which look like rules, but are not in `written`.
     """
 
     warnings: tuple[Notice, ...]
     written: GroupSections = {}
     loaded: tuple[str, ...] = ()
+    unread: tuple[UnreadOption, ...] = ()
 
     @property
     def loaded_sections(self) -> GroupSections:
@@ -355,6 +358,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         program=after.program if after is not None else "",
         has_log=after is None or after.has_log,
         kind=after.kind if after is not None else ProgramKind.SERVER,
+        start_mode=after.start_mode if after is not None else None,
     )
 
 
@@ -379,6 +383,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         program=frame.program[:TEXT_LENGTH_MAX],
         has_log=frame.has_log,
         kind=frame.kind,
+        start_mode=frame.start_mode,
     )
 
 

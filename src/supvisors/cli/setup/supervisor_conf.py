@@ -30,7 +30,7 @@ from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter
 from supvisors.client.supervisord import Server, server_of
 from supvisors.config.classic import ClassicContext
 from supvisors.domain.model import namespec, process_index
-from supvisors.domain.sections import GroupSections
+from supvisors.domain.sections import GroupSections, UnreadOption
 from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config.config_hook import (
     HTTP_SECTION,
@@ -79,6 +79,7 @@ class ParsedConf:
         configs: Supervisor's `ProcessConfig` of each process, by namespec.
         sections: the section that defines each process, by namespec.
         rule_sections: the rule options of the groups that have `failover`.
+        unread_options: the other options that look like rules.
         without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
         indexes: the index of each process for `#` and `@`, by namespec.
@@ -102,6 +103,7 @@ class ParsedConf:
     configs: dict[str, Any]
     sections: dict[str, str]
     rule_sections: GroupSections
+    unread_options: tuple[UnreadOption, ...]
     without_log_file: frozenset[str]
     identifier: str
     processes: dict[str, tuple[str, ...]]
@@ -173,6 +175,7 @@ def _read(reader: _Reader) -> ParsedConf:
         configs=reader.configs,
         sections=reader.sections,
         rule_sections={name: each for name, each in reader.supvisors_sections.items() if each},
+        unread_options=tuple(reader.supvisors_unread_options),
         without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
@@ -259,6 +262,7 @@ class _Reader(ServerOptions):
         self.sections: dict[str, str] = {}
         self.without_log_file: set[str] = set()
         self.supvisors_sections: GroupSections = {}  # set by the plugin
+        self.supvisors_unread_options: list[UnreadOption] = []  # likewise
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
         self.has_own_program = False

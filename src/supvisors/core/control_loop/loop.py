@@ -263,6 +263,13 @@ class ControlLoop:
         for key in (*known, *self._slots.keys(namespec)):
             self.mark(key)
 
+    def follow_start_mode(self, namespec: str) -> None:
+        """Mark all replicas of a program, if the section of one host has changed their rule."""
+        cached = next(iter(self.of_program(namespec).values()), None)
+        mode = self._processes.program_rule(namespec).start_mode
+        if cached is not None and cached.slot.rule.start_mode is not mode:
+            self.mark_program(namespec)
+
     def mark_application(self, name: str) -> None:
         """Mark all programs of an application for re-evaluation."""
         self._is_queue_sorted = False  # a command can change the application's place in the queue

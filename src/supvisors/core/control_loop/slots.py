@@ -34,7 +34,7 @@ from supvisors.domain.model import (
     process_index,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport, UpdateStage
+from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport, StartMode, UpdateStage
 
 
 def application_of(namespec: str) -> str:
@@ -349,7 +349,8 @@ class Slots:
                 named = process.rule.allowed_hosts(0, self._names, self.labelled)
                 installed = set(having)
                 having = [name for name in named if name in installed]
-            self._candidates[namespec] = tuple(having)
+            jobs = _hosts_with_unused_schedule(process)
+            self._candidates[namespec] = tuple(name for name in having if name not in jobs)
         return self._candidates[namespec]
 
     def _select_by_index(self, process: Process) -> list[str]:
@@ -405,6 +406,14 @@ class Slots:
         reports = self._reports.of(namespec)
         hosts = reports if not replica else [replica] if replica in reports else []
         return {host: reports[host] for host in hosts if self.accepts_reports(namespec, host)}
+
+
+def _hosts_with_unused_schedule(process: Process) -> set[str]:
+    """Return the hosts that define a program as a job, although its rule is that of a service."""
+    if process.rule.start_sequence <= 0:
+        return set()
+    infos = process.infos.items()
+    return {address.name for address, info in infos if info.start_mode is StartMode.SCHEDULED}
 
 
 def _with_section(slot: Slot, info: ProcessInfo) -> Slot:

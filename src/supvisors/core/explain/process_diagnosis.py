@@ -591,7 +591,7 @@ class ProcessDiagnosis:
 
     def _needs_replicas(self, process: Process) -> bool:
         """Return whether the rules start a program automatically on each allowed host."""
-        is_started = is_automatic(self._processes.rules, process.group, process.name)
+        is_started = is_automatic(self._processes.rule_of(process.group), process.rule)
         return is_started and not process.rule.single and self._views.is_current
 
     def _down(

@@ -45,6 +45,7 @@ from supvisors.domain.runs import (
     Phase,
     ProcessCause,
     Run,
+    StartMode,
     describe_check,
 )
 
@@ -926,6 +927,8 @@ def failure_policy(rule: ProcessRule, reason: Reason) -> str:
 
 def _failure_policy(rule: ProcessRule, reason: Reason) -> tuple[str, str]:
     """Return the phrase of `failure_policy`, and the name of the option that decides, if any."""
+    if rule.start_mode is StartMode.BY_COMMAND:
+        return "because it has autostart = false", ""
     if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:
         return "because no other host can run it", ""
     if rule.is_service and reason is Reason.CRASHED:
@@ -940,6 +943,10 @@ def _failure_policy(rule: ProcessRule, reason: Reason) -> tuple[str, str]:
 
 
 def _why_not_automatic(rule: ProcessRule) -> str:
+    if rule.start_mode is StartMode.BY_COMMAND:
+        return "it has autostart = false"
+    if rule.start_mode is StartMode.SCHEDULED:
+        return "its section has a schedule that is not in use; see 'supvisors cluster update'"
     if rule.start_sequence > 0:
         return "the start_sequence of its application is 0 (the default)"
     default = " (the default)" if rule.start_sequence == 0 else ""

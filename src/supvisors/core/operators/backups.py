@@ -480,8 +480,9 @@ class Backups:
         self, plan: RestorePlan, process: Process, replica: str, rules: RuleBook
     ) -> DesiredState:
         """Return the desired state that a program or replica would have after the restore."""
-        is_sequenced = rules.process(process.group, process.name).start_sequence > 0
-        start = RULES if is_automatic(rules, process.group, process.name) else NO_CAUSE
+        rule = rules.process(process.group, process.name).for_sections(process.infos.values())
+        is_sequenced = rule.start_sequence > 0
+        start = RULES if is_automatic(rules.application(process.group), rule) else NO_CAUSE
         result = DesiredState(process.namespec, replica, start=start)
         for key in _scopes(process.namespec, replica):
             record = self._desired.get(*key[1:])

@@ -98,7 +98,7 @@ class HostInstructions:
         self._basis: tuple[RuleBook, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
-        self._local_programs: dict[str, tuple[ProgramKind, Timing]] = {}
+        self._local_programs: dict[str, tuple[ProgramKind, Timing, ProcessRule]] = {}
         #: The `requires` of the local programs, on which their stop order depends.
         self._requirements = Requirements(shared.processes.program_rule, shared.processes.rule_of)
 
@@ -186,11 +186,12 @@ class HostInstructions:
             names.update(self._known.get(group, ()))
         return names
 
-    def _local_section(self, namespec: str) -> tuple[ProgramKind, Timing] | None:
-        """Return the facts from this host's definition of a program, or None if it has none."""
+    def _local_section(self, namespec: str) -> tuple[ProgramKind, Timing, ProcessRule] | None:
+        """Return the facts that depend on a program's sections, or None if this host has none."""
         process = self._processes.find(namespec)
-        info = process.infos.get(self._local) if process is not None else None
-        return (info.kind, info.timing) if info is not None else None
+        if process is None or (info := process.infos.get(self._local)) is None:
+            return None
+        return info.kind, info.timing, process.rule
 
     def _update(self, name: str) -> None:
         group, is_program, _ = name.partition(":")
@@ -244,8 +245,8 @@ class HostInstructions:
 
     def _of_program(self, namespec: str) -> Instruction | None:
         """Return the plugin's settings for a program, or None if its group's defaults apply."""
-        group, _, name = namespec.partition(":")
-        rule = self._processes.rules.process(group, name)
+        group = namespec.partition(":")[0]
+        rule = self._processes.program_rule(namespec)
         is_managed = self._processes.rules.is_managed(group)
         desired = self._desired.of_slot(namespec, "" if rule.single else self._local.name)
         instruction = Instruction(
@@ -297,7 +298,7 @@ class HostInstructions:
     def _with_rule(self, instruction: Instruction, rule: ProcessRule) -> Instruction:
         """Add how the plugin treats the exits and stops of a managed program of this host."""
         namespec = instruction.namespec
-        kind, timing = self._local_programs[namespec]
+        kind, timing, _ = self._local_programs[namespec]
         is_one_shot = rule.is_one_shot(kind)
         is_excluded = not rule.lists(self._local.name, self._labels)
         depth = self._requirements.depth(namespec)

@@ -449,6 +449,7 @@ class Orchestrator:
         self.slots.forget_candidates(namespec)
         self._to_scale.add(application_of(namespec))
         self.control_loop.mark(self.slots.key_at(namespec, address.name))
+        self.control_loop.follow_start_mode(namespec)
         self.control_loop.update_load(address.name)
 
     def _handle_table_change(self, key: Key) -> None:

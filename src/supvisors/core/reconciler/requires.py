@@ -126,6 +126,8 @@ class _Program:
     #: Under `spread`, the processes of its `numprocs` that are met; one is enough for the
     #: application. All these processes share the same set object.
     ready_peers: set[str] = field(default_factory=set)
+    #: Its last `_importance`, which changes with the `autostart` of its section.
+    importance: int = 0
 
     @property
     def standing(self) -> Standing | None:
@@ -194,16 +196,18 @@ class Requirements:
         Return the entries whose standing has changed, each with its previous standing.
         """
         program = self._programs.setdefault(namespec, _Program())
-        if program.slots.get(replica) is standing:
+        importance = _importance(self._program_rule(namespec))
+        if program.slots.get(replica) is standing and program.importance == importance:
             return {}
 
         application = _application_of(namespec)
         entries = [entry for entry in (namespec, application) if entry in self.dependents]
         before = {entry: self.of(entry) for entry in entries}
 
-        previous = program.standing
+        self._leave_group(namespec, program)
         program.put(replica, standing)
-        self._regroup(namespec, previous, program.standing)
+        program.importance = importance
+        self._join_group(namespec, program)
 
         program.ready_peers.discard(namespec)
         if section and self._application_rule(application).is_spread:
@@ -213,17 +217,20 @@ class Requirements:
 
         return {entry: old for entry, old in before.items() if self.of(entry) is not old}
 
-    def _regroup(self, namespec: str, previous: Standing | None, current: Standing | None) -> None:
-        """Move a program within `_members` from the group of one standing to that of another."""
-        groups = self._members.setdefault(_application_of(namespec), {})
-        importance = _importance(self._program_rule(namespec))
+    def _leave_group(self, namespec: str, program: _Program) -> None:
+        """Remove a program from `_members`, before its standing or importance changes."""
+        if (standing := program.standing) is None:
+            return
+        groups = self._members[_application_of(namespec)]
+        del groups[program.importance, standing][namespec]
+        if not groups[program.importance, standing]:
+            del groups[program.importance, standing]
 
-        if previous is not None:
-            del groups[importance, previous][namespec]
-            if not groups[importance, previous]:
-                del groups[importance, previous]
-        if current is not None:
-            groups.setdefault((importance, current), {})[namespec] = None
+    def _join_group(self, namespec: str, program: _Program) -> None:
+        if (standing := program.standing) is None:
+            return
+        groups = self._members.setdefault(_application_of(namespec), {})
+        groups.setdefault((program.importance, standing), {})[namespec] = None
 
     def of(self, entry: str) -> Standing:
         """Return the best standing among a program's slots, or the worst in an application."""

@@ -40,7 +40,7 @@ from supvisors.core.reconciler.runs import (
 )
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import RunningFailureStrategy
-from supvisors.domain.runs import Phase, UpdateStage
+from supvisors.domain.runs import Phase, StartMode, UpdateStage
 
 #: How long later programs wait for a start that its host has not confirmed.
 START_TIMEOUT_S: Final = 60.0
@@ -287,8 +287,17 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     if slot.desired.is_disabled:
         return Status(State.DISABLED, cause=slot.desired.disable)
 
-    # It has failed, and its failure strategy does not start it again.
     failed = failure(cluster, application, slot)
+
+    # A restore that has failed or was interrupted must not run again unattended.
+    if run is not None and _has_had_its_only_run(slot, run):
+        if failed is None and run.phase is Phase.START_FAILED:
+            failed = Reason.START_FAILED
+        if failed is None:
+            return Status(State.STOPPED, Reason.NOT_REQUESTED)
+        return Status(State.FAILED, failed, run.address, run.cause)
+
+    # It has failed, and its failure strategy does not start it again.
     if run is not None and failed is not None:
         is_repaired = failed in _REPAIRED and (slot.rule.is_service or is_retried(slot, run.cause))
         if not is_repaired:
@@ -298,6 +307,25 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     if delayed is None:
         return None
     return replace(delayed, cause=start_cause(cluster, application, slot))
+
+
+def _has_had_its_only_run(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a one-shot program with `autostart = false` has run since its last command."""
+    desired = slot.desired
+    if not (slot.rule.start_mode is StartMode.BY_COMMAND and slot.rule.is_one_shot(slot.kind)):
+        return False
+
+    # It was started before its `autostart` applied, and may be a server with `autorestart = false`.
+    if not desired.start.timestamp:
+        return False
+
+    # The start was never made.
+    if run.phase is Phase.CANCELLED:
+        return False
+
+    is_named = desired.restart.kind is not CauseKind.RESTART_APPLICATION
+    is_restarted = is_named and run.generation < desired.restart.timestamp
+    return is_final(slot, run) and not is_restarted
 
 
 def _delayed_status(cluster: Cluster, slot: Slot) -> Status | None:

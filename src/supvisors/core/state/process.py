@@ -124,7 +124,7 @@ class Process:
     because a director has tens of thousands of processes and an empty set takes 200 bytes.
 
     Attributes:
-        rule: its rule from the rules file, or the default rule.
+        rule: its rule from the rules file or the default rule, after `ProcessRule.for_sections`.
         managed: whether the rules name its application.
         infos: the last info from each address that has the process.
         present: the addresses where it is in one of `PRESENT_STATES`, in list order.
@@ -400,4 +400,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         before.program if before is not None else "",
         before is None or before.has_log,
         before.kind if before is not None else ProgramKind.SERVER,
+        before.start_mode if before is not None else None,
     )

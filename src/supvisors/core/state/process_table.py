@@ -48,7 +48,13 @@ from supvisors.domain.model import (
     ProcessStatus,
     Timing,
 )
-from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, CauseCode, ProcessCause, ProgramReport
+from supvisors.domain.runs import (
+    PROGRAMS_MAX,
+    REPORTS_MAX,
+    CauseCode,
+    ProcessCause,
+    ProgramReport,
+)
 
 
 class ChangeFeed:
@@ -94,6 +100,7 @@ class ProcessTable:
         self._feeds: list[ChangeFeed] = []
         self._listed: dict[tuple[Address, str], None] = {}
         self._health_changes: dict[Process, dict[Address, None]] = {}
+        self._rule_changes: set[Process] = set()
         self.reports = Reports()
         self.conflicts: set[Process] = set()
 
@@ -163,7 +170,7 @@ class ProcessTable:
         self.conflicts.clear()
         for process in self:
             self._touch(process)  # it may be managed no longer
-            process.rule = rules.process(process.group, process.name)
+            process.rule = self._current_rule(process)
             process.managed = rules.is_managed(process.group)
             self._touch(process)
             for address in process.present:
@@ -396,7 +403,11 @@ class ProcessTable:
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
         """Store or remove a process's state on a host, and update the host's load and conflicts."""
+        before = process.infos.get(address)
         change = process.put(address, info)
+        if process.managed and (before and before.start_mode) is not (info and info.start_mode):
+            self._follow_sections(process)
+
         self._loadings[address] += change * process.rule.expected_loading
         self._managed_runs[address] += change * process.managed
 
@@ -414,6 +425,23 @@ class ProcessTable:
         if process.managed:
             self._update_conflict(process)
             self._touch(process)
+
+    def _current_rule(self, process: Process) -> ProcessRule:
+        rule = self._rules.process(process.group, process.name)
+        return rule.for_sections(process.infos.values())
+
+    def _follow_sections(self, process: Process) -> None:
+        """Update a process's rule after a host has added, changed or removed its section."""
+        rule = self._current_rule(process)
+        if rule != process.rule:
+            process.rule = rule
+            self._rule_changes.add(process)
+
+    def take_rule_change(self, process: Process) -> bool:
+        """Return whether a section has changed a process's rule since the last call."""
+        has_changed = process in self._rule_changes
+        self._rule_changes.discard(process)
+        return has_changed
 
     def _set_crashes(self, address: Address, process: Process, crashes: Crashes) -> None:
         self.crashes.pop((process, address), None)

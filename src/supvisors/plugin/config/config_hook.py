@@ -483,10 +483,11 @@ def _read_rule_options(
 ) -> None:
     options.supvisors_sections = {}
     options.supvisors_option_names = {}
+    options.supvisors_unread_options = []
     if loads_plugin(parser):
-        attach_sections(options, parser, groups, PYTHON_COMMAND)
+        options.supvisors_unread_options = attach_sections(options, parser, groups, PYTHON_COMMAND)
         options.supvisors_sections = {group.name: sections_of(group) for group in groups}
-        # One section for each name is enough for the agent to report a misspelling.
+        # One section for each name is enough for the agent to note a possible misspelling.
         for header in parser.sections():
             if header.startswith(("group:", "program:")):
                 options.supvisors_option_names |= dict.fromkeys(parser.options(header), header)
@@ -507,7 +508,8 @@ def install(guard: Guard) -> None:
     Supervisor reads `[rpcinterface:…]`, and so imports the plugin, before it creates its program
     groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
     `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, those of the
-    checks in `supvisors_checks`, and the `GroupSections` in `supvisors_sections`.
+    checks in `supvisors_checks`, the `GroupSections` in `supvisors_sections`, and each
+    `UnreadOption` in `supvisors_unread_options`.
     """
     original = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):

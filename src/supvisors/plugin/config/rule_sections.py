@@ -7,21 +7,33 @@ from __future__ import annotations
 
 import functools
 import ipaddress
+import itertools
 import re
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from supervisor.options import ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
-from supvisors.domain.sections import ADDRESS_PROCESS, RULE_OPTIONS, Section
+from supvisors.domain.sections import (
+    ADDRESS_PROCESS,
+    GROUP_OPTIONS,
+    PROGRAM_OPTIONS,
+    RULE_OPTIONS,
+    Section,
+    UnreadOption,
+    similar_option,
+)
 from supvisors.files.reading import opened
 from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.config.start_mode import set_start_modes
 
 ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
+#: This limits the size of a message to the agent.
+UNREAD_OPTIONS_MAX: Final = 1000
 _EXPANSION: Final = re.compile(r"%\((\w+)\)[^a-zA-Z]*[a-zA-Z]")
-_HEADER_OR_OPTION: Final = re.compile(r"\s*(?:\[([^]]+)\]|(\w+)\s*[=:])")
+_HEADER_OR_OPTION: Final = re.compile(r"\s*(?:\[([^]]+)\]|([\w.-]+)\s*[=:])")
 
 
 def sections_of(group_config: ProcessGroupConfig | None) -> tuple[Section, ...]:
@@ -34,43 +46,91 @@ def attach_sections(
     parser: UnhosedConfigParser,
     groups: Iterable[ProcessGroupConfig],
     python: Sequence[str],
-) -> None:
+) -> list[UnreadOption]:
     """Store the result of `sections_of` in the group configurations that Supervisor has parsed.
 
     Args:
         python: the command of the interpreter that runs `supvisors-ip`.
+
+    Returns:
+        the options that look like rules, but are in none of these sections.
     """
-    lines_of = functools.cache(_line_numbers)
-
-    def read(header: str, group: str) -> Section:
-        file = parser.section_to_file.get(header) or str(options.configfile)
-        lines = lines_of(file)
-        line = lines.get((header, ""), 0)
-        known = {**options.environ_expansions, "group_name": group}
-        known["program_name"] = header.partition(":")[2].strip()
-        written = {
-            name: (_expand(value, known), lines.get((header, name), line))
-            for name, value in parser.items(header)
-            if name in RULE_OPTIONS
-        }
-        if header.startswith("group:"):
-            return Section(header, _valid(file), line, written)
-        template = parser.get(header, "process_name", fallback="%(program_name)s")
-        return Section(header, _valid(file), line, written, *_process_of(_expand(template, known)))
-
+    reader = _SectionReader(options, parser)
     headers = {each.replace(" ", ""): each for each in parser.sections()}
     for group in groups:
         members = dict.fromkeys(each.supvisors_section for each in group.process_configs)
         own = headers.get(f"group:{group.name}") or next(iter(members), "")
-        if not parser.has_option(own, "failover"):
+        set_start_modes(parser, group, own)
+        is_lone_job = own.startswith("program:") and parser.has_option(own, "schedule")
+        if not parser.has_option(own, "failover") and not is_lone_job:
             continue
-        first, *others = (read(header, group.name) for header in dict.fromkeys((own, *members)))
+
+        first = reader.read(own, group.name, RULE_OPTIONS if own in members else GROUP_OPTIONS)
+        others = [reader.read(each, group.name, PROGRAM_OPTIONS) for each in members if each != own]
+        if is_lone_job:
+            first.options.setdefault("failover", ("spread", first.options["schedule"][1]))
+
         value, _ = first.options.get("floating_address", ("", 0))
         with suppress(ValueError, IndexError):
             ipaddress.ip_interface(value.split()[0])
             _add_address(options, group, [*python, "-m", "supvisors.floating_ip", *value.split()])
         first = first._replace(kinds={each.name: kind_of(each) for each in group.process_configs})
         group.supvisors_sections = first, *(each for each in others if each.options)
+
+    return list(itertools.islice(reader.unread_options(), UNREAD_OPTIONS_MAX))
+
+
+class _SectionReader:
+    """Reads rule options with their locations, and remembers which ones it has read."""
+
+    def __init__(self, options: ServerOptions, parser: UnhosedConfigParser) -> None:
+        self._options = options
+        self._parser = parser
+        self._lines_of = functools.cache(_line_numbers)
+        self._read_names: dict[str, frozenset[str]] = {}
+
+    def read(self, header: str, group: str, names: frozenset[str]) -> Section:
+        """Return a section with those of its options that have one of the names."""
+        self._read_names[header] = names
+        known = {**self._options.environ_expansions, "group_name": group}
+        known["program_name"] = header.partition(":")[2].strip()
+        written = {
+            name: (_expand(value, known), self._line(header, name))
+            for name, value in self._parser.items(header)
+            if name in names
+        }
+
+        section = Section(header, _valid(self._file(header)), self._line(header, ""), written)
+        if header.startswith("group:"):
+            return section
+        template = self._parser.get(header, "process_name", fallback="%(program_name)s")
+        process, is_pattern = _process_of(_expand(template, known))
+        return section._replace(process=process, is_pattern=is_pattern)
+
+    def unread_options(self) -> Iterator[UnreadOption]:
+        """Yield the options that `read` has not returned, if their names resemble rule options."""
+        for header in self._parser.sections():
+            if not header.startswith(("group:", "program:", "fcgi-program:", "eventlistener:")):
+                continue
+            for name, value in self._parser.items(header):
+                if name in self._read_names.get(header, ()):
+                    continue
+                if name in RULE_OPTIONS or similar_option(name):
+                    yield UnreadOption(
+                        header,
+                        _valid(self._file(header)),
+                        self._line(header, name),
+                        name,
+                        _expand(value, self._options.environ_expansions),
+                        has_failover=header in self._read_names,
+                    )
+
+    def _file(self, header: str) -> str:
+        return self._parser.section_to_file.get(header) or str(self._options.configfile)
+
+    def _line(self, header: str, name: str) -> int:
+        lines = self._lines_of(self._file(header))
+        return lines.get((header, name)) or lines.get((header, ""), 0)
 
 
 def _add_address(options: ServerOptions, group: ProcessGroupConfig, command: list[str]) -> None:

@@ -23,7 +23,8 @@ from supervisor.options import ProcessException, split_namespec
 from supervisor.process import ProcessGroupBase, Subprocess
 from supervisor.states import STOPPED_STATES, ProcessStates
 
-from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause
+from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, StartMode
+from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.causes import Causes
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fence_guards import FenceGuard
@@ -176,8 +177,7 @@ class ProcessHooks:
             self._wait_status = status
             self._is_exit_deferred = False
             started_s = process.laststart
-            instruction = instruction_of(self.namespec)
-            if instruction.is_scheduled or (self.is_expected(status) and instruction.is_one_shot):
+            if self._may_end_early(instruction_of(self.namespec), status):
                 process.laststart -= process.config.startsecs  # or Supervisor would run it again
             try:
                 finish(pid, status)
@@ -192,6 +192,20 @@ class ProcessHooks:
                 finish_now()
 
         process.finish = finish_unless_deferred
+
+    def _may_end_early(self, instruction: Instruction, status: int) -> bool:
+        """Return whether an exit within `startsecs` ends the run, instead of failing its start."""
+        config = self.process.config
+        if instruction.is_scheduled or is_job(config):
+            return True
+        if not self.is_expected(status):
+            return False
+
+        # The master would repeat a quick `restore` command with Supervisor's defaults for ever.
+        is_by_command = start_mode_of(config) is StartMode.BY_COMMAND
+        if is_by_command and instruction.is_service and not instruction.is_sequenced:
+            return not self.autorestarts(expected=True)
+        return instruction.is_one_shot
 
     def _override_arguments(self, arm_fence_guard: Callable[[str], FenceGuard | None]) -> None:
         process = self.process
@@ -368,7 +382,7 @@ class ProcessHooks:
     def autorestarts(self, expected: bool) -> bool:
         """Return whether the `autorestart` option applies to an expected or an unexpected exit."""
         autorestart = self.process.config.autorestart
-        if not autorestart:
+        if not autorestart or is_job(self.process.config):
             return False
         return autorestart is RestartUnconditionally or not expected
 

@@ -33,6 +33,7 @@ from supvisors.domain.runs import (
 from supvisors.plugin.config.failover_rules import read_group_rules
 from supvisors.plugin.config.own_instance import state_dir_conflict
 from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.control.notify_socket import NotifySocket
@@ -77,6 +78,10 @@ _REJECTIONS: Final = {
         "{0} has failover in the rules and may belong on another host, and this command cannot "
         "ask the master. Hint: run 'supvisors start {0}' on a director. Without a master, start it "
         "on the host that last ran it, or run 'supvisors start {0} --here', which needs the agent"
+    ),
+    Rejection.JOB: (
+        "{0} is not started, because its section has a schedule that is not in use. Hint: run "
+        "'supvisors cluster update'"
     ),
     Rejection.NO_PERMIT: (
         "{0} has self_fence in the rules, and this host has no permit yet. Hint: if this lasts, "
@@ -358,6 +363,11 @@ class RunControl:
         is_due = self.tracker.awaits_restart(hooks.namespec)
         hooks.causes.is_counted_restart = is_due and command is not None
         if command is not None:
+            # The master has not received this definition yet, or runs an earlier version.
+            is_sequenced = self.tracker.instruction(hooks.namespec).is_sequenced
+            if is_sequenced and is_job(hooks.process.config):
+                self.tracker.cancel(hooks.namespec, command)
+                return Rejection.JOB
             return self.tracker.start_by_command(hooks.namespec, command)
         return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
 
@@ -382,6 +392,18 @@ class RunControl:
             f"the start of {namespec} waits for {host}, which has stopped it and may be installing "
             f"a release. Hint: 'supvisors start {namespec}' does not wait",
         )
+
+    def skips_unscheduled_job(self, hooks: ProcessHooks) -> bool:
+        """Return whether Supervisor's start command meets a job that the rules lack, and log that.
+
+        The command would only resume its schedule. It must not fail, because a deployment script
+        may give it directly after `supervisorctl update`, before the rules are adopted.
+        """
+        is_scheduled = self.tracker.instruction(hooks.namespec).is_scheduled
+        if is_scheduled or not is_job(hooks.process.config):
+            return False
+        self._guard.log("warn", _REJECTIONS[Rejection.JOB].format(hooks.namespec))
+        return True
 
     def is_skipped_by_start_all(self, process: Subprocess) -> bool:
         """Return whether `start all` must skip a stopped program that belongs on other hosts.
@@ -427,6 +449,8 @@ class RunControl:
         group = hooks.process.group
         if group is None or self._supervisord.process_groups.get(hooks.group) is not group:
             return False  # Supervisor visits a group once more after its removal
+        if is_job(hooks.process.config):
+            return False
 
         rejection = self.tracker.autostart(
             hooks.namespec, has_failover=bool(sections_of(group.config))

@@ -35,6 +35,7 @@ def _check_single_starts(guard: Guard, runs: RunControl, calls: PendingCalls) ->
     start_one = interface.startProcess
     policy = runs.tracker.failover
     find = guard.wrap(find_hooks, None)
+    skips_unscheduled_job = guard.wrap(runs.skips_unscheduled_job, False)
     is_idle_job = guard.wrap(policy.is_idle_job, False)
     was_started_too_early = guard.wrap(policy.was_started_too_early, False)
     is_placed_by_master = guard.wrap(policy.is_placed_by_master, False)
@@ -44,6 +45,8 @@ def _check_single_starts(guard: Guard, runs: RunControl, calls: PendingCalls) ->
         hooks = find(self.supervisord, name)
         if hooks is None or hooks.is_started_by_agent:
             return start_one(self, name, wait)
+        if skips_unscheduled_job(hooks):
+            return True
 
         def start_here() -> object:
             with runs.starting(hooks):

@@ -17,6 +17,7 @@ from supervisor.states import ProcessStates
 from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config.config_hook import index_of, section_of
 from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
@@ -297,6 +298,7 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "has_log": any(can_be_read_back(log.path) for log in hooks.logs.values()),
         "priority": max(-_PRIORITY_MAX, min(int(config.priority), _PRIORITY_MAX)),
         "kind": kind_of(config),
+        "start_mode": start_mode_of(config),
     }
 
 

@@ -86,12 +86,14 @@ class FileComparison:
             differing = [name for name in loaded | written if loaded.get(name) != written.get(name)]
         except ValueError:
             differing = None
-        result = [differing, options.supvisors_sections, time.process_time()]
+        unread = options.supvisors_unread_options
+        result = [differing, options.supvisors_sections, unread, time.process_time()]
         self._result.write(f"{json.dumps(result)}\n".encode())
 
     def _take_result(self, code: int) -> None:
         if code or self._has_other_configs():
             return
-        self._differing, sections, cpu_s = json.loads(self._result.readline())
+        self._differing, sections, unread, cpu_s = json.loads(self._result.readline())
         self._supervisord.options.supvisors_sections = sections
+        self._supervisord.options.supvisors_unread_options = unread
         self._next_s = max(self._next_s, time.monotonic() + cpu_s / CPU_SHARE_MAX)

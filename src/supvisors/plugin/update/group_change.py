@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Final
 from supervisor import events
 from supervisor.options import ProcessGroupConfig
 
-from supvisors.domain.runs import ACTIVE_PHASES, BY_UPDATE, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, BY_UPDATE, Phase, StartMode
 from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE, section_of
 from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.control.stop_order import application_order, next_to_stop
@@ -129,6 +130,14 @@ class GroupChange:
         is_stopped = instruction.is_held or program.local_stop or phase in _STOPPED
         if is_stopped or instruction.is_scheduled or hooks.name not in self.configs:
             return False
+        if is_job(self.configs[hooks.name]):
+            return False
+
+        # A command such as a restore is not repeated, even if the update interrupts it.
+        is_by_command = start_mode_of(hooks.process.config) is StartMode.BY_COMMAND
+        if is_by_command and instruction.is_one_shot and not instruction.is_sequenced:
+            return False
+
         if phase in ACTIVE_PHASES:
             return True
         if instruction.assigned_to:
@@ -230,6 +239,7 @@ class GroupChange:
         is_managed = self._tracker.instruction(hooks.namespec).is_managed
         run = self._tracker.run(hooks.namespec)
         is_due = run is not None and run.phase is Phase.STOPPED_BY_UPDATE
-        if is_due and not is_managed and not hooks.process.config.autostart:
+        config = hooks.process.config
+        if is_due and not is_managed and not config.autostart and not is_job(config):
             with hooks.causes.attributed_to(BY_UPDATE):
                 hooks.process.spawn()

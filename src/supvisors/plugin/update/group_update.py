@@ -23,6 +23,7 @@ from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import SLOW_STOP_S, UpdateStage
+from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
@@ -121,6 +122,11 @@ class GroupUpdate:
             "digest": self._digest(changes),
             "rules": json.dumps(self._supervisord.options.supvisors_sections),
             "option_names": self._supervisord.options.supvisors_option_names,
+            "unread": self._supervisord.options.supvisors_unread_options,
+            "start_modes": {
+                group.name: {each.name: start_mode_of(each) for each in group.process_configs}
+                for group in self._supervisord.options.process_group_configs
+            },
             "spared": [each.name for each in found if each.has_agent],
             "options": self._supervisord.options.supvisors.effective,
         }

@@ -33,6 +33,8 @@ class Rejection(Enum):
     ELSEWHERE = auto()
     #: The program has `failover`, and a start here could duplicate it or split its application.
     NOT_HOME = auto()
+    #: The program's section has `schedule`, but the master starts it as a service.
+    JOB = auto()
     NO_PERMIT = auto()
     #: The master's `self_fence` differs from this host's.
     OTHER_RULES = auto()

@@ -1,0 +1,152 @@
+"""Finds the options in Supervisor's files that look like rules, but have no effect.
+
+Supervisor ignores unknown options. `cluster update` rejects these, and `status` and `check` warn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from supvisors.config import ConfigError, ConfigProblem
+from supvisors.domain.sections import (
+    GROUP_OPTIONS,
+    PROGRAM_OPTIONS,
+    RULE_OPTIONS,
+    GroupSections,
+    Section,
+    UnreadOption,
+    is_schedule,
+    similar_option,
+)
+from supvisors.rules import NO_XML, parse_files
+from supvisors.rules.checks import CHECK_ELEMENTS
+from supvisors.rules.diagnostics import name_hint
+from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
+
+_KINDS: Final = {row.name: row.kind for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
+#: Almost any word is a valid value of these options.
+_TAKE_NAMES: Final = ("addresses", "apart", "identifiers", "reference", "requires")
+
+
+def ignored_options(
+    unread: Iterable[UnreadOption], groups: GroupSections
+) -> Iterator[ConfigProblem]:
+    """Yield a problem for each option of one host that is misspelled, misplaced or ineffective."""
+    yield from filter(None, map(unread_problem, unread))
+    for name, sections in groups.items():
+        yield from _ineffective(name, sections)
+
+
+def unread_problem(option: UnreadOption) -> ConfigProblem | None:
+    """Return why an option is not read, or None if it may belong to another plugin."""
+
+    def problem(text: str, hint: str) -> ConfigProblem:
+        return ConfigProblem(option.file, option.line, option.name, "", text, hint, option.header)
+
+    is_group = option.header.startswith("group:")
+    if option.name not in RULE_OPTIONS:
+        if not _is_misspelled(option):
+            return None
+        hint = f"If you meant {similar_option(option.name)}, correct the spelling"
+        return problem("this option is unknown", hint)
+
+    if is_group and option.name not in GROUP_OPTIONS:
+        return problem("this option has no effect in a group", "Move it to a [program:…] section")
+
+    # A program without a group may have all options, and they are read if it has `failover`.
+    if option.name == "failover" or (option.has_failover and option.name not in PROGRAM_OPTIONS):
+        text = "this option has no effect in a program that belongs to a group"
+        return problem(text, "Move it to the [group:…] section")
+
+    # This includes `readiness`, `liveness` and `memory_limit`.
+    return problem(
+        "this option has no effect, because its application has no failover option",
+        "Set failover in [group:…], or in the section of a program without a group",
+    )
+
+
+def _is_misspelled(option: UnreadOption) -> bool:
+    """Return whether the value of an unknown option fits the rule option with a similar name.
+
+    The name alone is not enough, because another plugin may read `scheduler = celery`.
+    """
+    intended = similar_option(option.name)
+    if intended == "schedule":
+        return is_schedule(option.name, option.value)
+    if intended in CHECK_ELEMENTS:
+        return "=" in option.value
+    if intended in _TAKE_NAMES and not option.has_failover:
+        return False
+    if intended not in _KINDS:
+        return True  # `floating_address` resembles no ordinary word
+
+    try:
+        _KINDS[intended].read(option.value.strip())
+    except ValueError:
+        return False
+    return True
+
+
+def _ineffective(name: str, sections: tuple[Section, ...]) -> tuple[ConfigProblem, ...]:
+    """Return the options that other options of a group cancel, such as a check of an init job."""
+    if not sections:
+        return ()
+    try:
+        return parse_files(NO_XML, None, sections={name: sections})[1]
+    except ConfigError:
+        return ()  # the validation of the cluster's rules reports it, or knows the missing model
+
+
+# --- entries of `requires` -----------------------------------------------------------------
+
+
+def unknown_requirements(
+    group: str, sections: tuple[Section, ...], exists: Callable[[str], bool]
+) -> Iterator[ConfigProblem]:
+    """Yield a problem for each entry of `requires` that names no process of its own group.
+
+    Args:
+        exists: returns whether another host has the process with a namespec.
+    """
+    for section in sections:
+        for entry in _entries(section):
+            if not _is_unknown(entry, group, sections, exists):
+                continue
+            prefix = entry.partition(":")[0]
+            hint = name_hint(entry, (f"{prefix}:{name}" for name in sections[0].kinds), "processes")
+            line = section.options["requires"][1]
+            text = f"no host has such a process in {group}"
+            yield ConfigProblem(section.file, line, "requires", entry, text, hint, section.header)
+
+
+def without_unknown_requirements(
+    group: str, sections: tuple[Section, ...], exists: Callable[[str], bool]
+) -> tuple[Section, ...]:
+    """Return a group's sections without the entries that `unknown_requirements` reports."""
+    result = []
+    for section in sections:
+        entries = _entries(section)
+        known = [each for each in entries if not _is_unknown(each, group, sections, exists)]
+        options = dict(section.options)
+        if known != entries:
+            _, line = options.pop("requires")
+            if known:
+                options["requires"] = ", ".join(known), line
+        result.append(section._replace(options=options))
+    return tuple(result)
+
+
+def _entries(section: Section) -> list[str]:
+    value, _ = section.options.get("requires", ("", 0))
+    return [entry.strip() for entry in value.split(",")]
+
+
+def _is_unknown(
+    entry: str, group: str, sections: tuple[Section, ...], exists: Callable[[str], bool]
+) -> bool:
+    # Another application may be deployed later, and its dependents wait for that.
+    prefix, _, name = entry.partition(":")
+    if prefix not in ("", group) or not name:
+        return False
+    return name not in sections[0].kinds and not exists(f"{group}:{name}")
