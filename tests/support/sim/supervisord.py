@@ -524,6 +524,13 @@ class Supervisord:
         """Begin to stop everything."""
         assert self.leaving is None, "it leaves once"
         self.leaving = mode
+
+        # A program that waits for `autorestart` has no process, so its run ends without an event.
+        ending = Ending.UPDATED if mode == "reload" else Ending.SHUT_DOWN
+        for key, program in sorted(self._programs.items()):
+            if self.runs.programs.get(":".join(key)).exit_phase:
+                self._recorder.changed(key, S.STOPPED, program.origin, ending)
+
         self._append(self.tap.leaving(mode), self._infos())
         if mode == "shutdown":
             self._recorder.shutting_down()
