@@ -59,11 +59,10 @@ def unread_problem(option: UnreadOption) -> ConfigProblem | None:
         text = "this option has no effect in a program that belongs to a group"
         return problem(text, "Move it to the [group:…] section")
 
-    # This includes `readiness`, `liveness` and `memory_limit`.
-    return problem(
-        "this option has no effect, because its application has no failover option",
-        "Set failover in [group:…], or in the section of a program without a group",
-    )
+    hint = "Set failover in [group:…], or in the section of a program without a group"
+    if option.name in (*CHECK_ELEMENTS, "memory_limit"):
+        return problem("this check does not run, because its application has no failover", hint)
+    return problem("this option has no effect, because its application has no failover", hint)
 
 
 def _is_misspelled(option: UnreadOption) -> bool:
