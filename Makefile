@@ -25,7 +25,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -110,6 +110,10 @@ drill: setup-drill  ## measure the outages of a real service on three failing ho
 
 drill-deploy: setup-drill  ## count the failed requests during good and broken deployments (needs root; four minutes)
 	@$(BIN)/python -m tests.release.drill.deploy
+
+drill-ansible: setup-drill  ## manage the example's shop with Ansible's supervisorctl module (needs root; eight minutes)
+	@sh $(SETUP) ansible
+	@$(BIN)/python -m tests.release.drill.playbooks
 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)

@@ -12,6 +12,7 @@
 #   setup.sh net   ip, for network namespaces
 #   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy, HAProxy, dnsmasq and the OpenAPI tools
 #   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
+#   setup.sh ansible  ssh and the collections of Ansible, for `make drill-ansible`
 #   setup.sh top   tmux, for the tests of `supvisors top`
 #   setup.sh notify  systemd-notify, for the tests of health checks
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
@@ -214,6 +215,17 @@ install_openapi_tools() {
         openapi-python-client==0.29.1 openapi-spec-validator==0.9.0
 }
 
+# The package ansible contains only collections. ansible-core is among the development tools.
+ANSIBLE_VERSION=12.3.0
+
+install_ansible_collections() {
+    [ ! -e "$PEERS/ansible/ansible-$ANSIBLE_VERSION.dist-info" ] || return 0
+    say "installing Ansible $ANSIBLE_VERSION into $PEERS/ansible"
+    rm -rf "$PEERS/ansible"
+    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
+        --no-deps --target "$PEERS/ansible" "ansible==$ANSIBLE_VERSION"
+}
+
 # The oldest supported Supervisor. It imports pkg_resources, which setuptools 80.9 warns about at
 # every start and later versions do not contain.
 SUPERVISOR_4_2="supervisor==4.2.5 setuptools==80.8.0"
@@ -283,6 +295,11 @@ package)
     /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || debian python3-venv ||
         say "python3-venv is missing; as root, run 'apt-get install python3-venv'"
     ;;
+ansible)
+    ensure ssh openssh-client
+    install_ansible_collections ||
+        fail "pip could not install Ansible (see above): check the network or pip's configuration, then make again"
+    ;;
 top) ensure tmux tmux ;;
 notify)
     command -v systemd-notify >/dev/null || unpack_systemd_notify ||
@@ -309,5 +326,5 @@ failover)
     ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | ansible | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

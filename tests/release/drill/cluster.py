@@ -130,6 +130,14 @@ def install_shop(host: Host, files: Iterable[Path]) -> None:
     host.wait_for("supervisorctl pid")
 
 
+def form_cluster(alpha: Host) -> None:
+    """Create a cluster on alpha, add beta and gamma, and wait until it is healthy."""
+    alpha.run("supvisors init --reload --yes")
+    for name in "beta", "gamma":
+        alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
+    wait_until(lambda: status_of(alpha).get("cluster_health") == "Healthy", "a healthy cluster")
+
+
 def _install(host: Host) -> None:
     install_shop(host, (*filter(Path.is_file, SHOP.iterdir()), *EXAMPLES))
     host.run("systemctl enable --now /srv/shop/panel.service")

@@ -117,16 +117,16 @@ class Net:
         self._selector.register(fd, selectors.EVENT_READ, name)
         os.write(self._waker, b".")
 
-    def add_address(self, name: str) -> None:
-        """Assign a host's IP address to its interface."""
-        self._change_address(name, "add")
+    def add_address(self, name: str, network: str = NETWORK) -> None:
+        """Assign a host's IP address to its interface, or its address in a further subnet."""
+        self._change_address(name, "add", network)
 
     def remove_address(self, name: str) -> None:
         """Take a host's IP address away, as it is before DHCP has assigned one."""
         self._change_address(name, "del")
 
-    def _change_address(self, name: str, action: str) -> None:
-        address = f"{self.ip(name)}/24"
+    def _change_address(self, name: str, action: str, network: str = NETWORK) -> None:
+        address = f"{self.ip(name).replace(NETWORK, network)}/24"
         _ip("-n", self._spaces[name], "address", action, address, "dev", self._devices[name])
 
     def close(self) -> None:
