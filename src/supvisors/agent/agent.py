@@ -207,7 +207,9 @@ class Agent:
             self._command_context, self.handle, self._control_socket.call_http_server, records
         )
         self._sections = SectionWatch(
-            settings.local.name, self._commands.run, lambda name: bool(core.infos(name))
+            settings.local.name,
+            self._commands.run,
+            lambda name: bool(core.infos(name)) if ":" in name else core.rules.is_managed(name),
         )
         self._watch = SupervisordWatch(settings.local.name, hello, link, core, log)
         self._actions = LocalActions(

@@ -536,8 +536,8 @@ class ProcessRule:
         infers_required: it has `failover` and a start sequence, and no explicit `required`.
         has_no_dependents: under `failover`, its application uses `requires`, but not for it.
         schedule: the cron expression of a scheduled job, which applies in `timezone`, or ''.
-        overrides_autostart: under `failover`, it has an explicit `start_sequence`, or another
-            program requires it.
+        overrides_autostart: under `failover`, it has an explicit `start_sequence` or
+            `required`, or another program requires it.
         start_mode: what `for_sections` has applied, if that has removed its start sequence.
     """
 

@@ -27,6 +27,8 @@ PROGRAM_OPTIONS: Final = frozenset(
     "wait_exit".split()
 )
 RULE_OPTIONS: Final = GROUP_OPTIONS | PROGRAM_OPTIONS
+#: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
+_LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"
 
@@ -81,13 +83,31 @@ StartModes = Mapping[str, Mapping[str, StartMode]]
 @functools.lru_cache(maxsize=256)
 def similar_option(name: str) -> str:
     """Return the rule option of which an unknown option may be a misspelling, or ''."""
-    closest = get_close_matches(name, RULE_OPTIONS, n=1, cutoff=0.8)
-    return closest[0] if closest and name not in RULE_OPTIONS else ""
+    if name in RULE_OPTIONS:
+        return ""
+    if name == "floating_ip":
+        return "floating_address"
+
+    closest = get_close_matches(name, RULE_OPTIONS, n=1, cutoff=0.85)
+    return closest[0] if closest else ""
+
+
+def may_be_other_word(name: str) -> bool:
+    """Return whether a name differs from its `similar_option` only in the ending.
+
+    Another plugin may read `scheduler` or `address`, but none reads `shedule` or `readyness`.
+    """
+    intended = similar_option(name)
+    return name.startswith(intended) or intended.startswith(name)
 
 
 def is_schedule(name: str, value: str) -> bool:
-    """Return whether an option is `schedule`, or a cron expression under a name like `shedule`."""
-    return name == "schedule" or (similar_option(name) == "schedule" and len(value.split()) == 5)
+    """Return whether an option is `schedule`, or a misspelling of it such as `shedule`."""
+    if name == "schedule":
+        return True
+    if similar_option(name) != "schedule":
+        return False
+    return not may_be_other_word(name) or bool(_LIKE_CRON.match(value.strip()))
 
 
 def written_values(sections: tuple[Section, ...]) -> dict[tuple[str, str], str]:

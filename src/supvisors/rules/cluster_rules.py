@@ -143,8 +143,12 @@ class ClusterRules:
         rule = managed.default_process_rule if program is None else program.rule
         if rule.self_fence == AUTO:
             rule = dataclasses.replace(rule, self_fence=self.auto_fence_s)
-        if rule.has_failover and program is not None and "start_sequence" in program.lines:
+
+        written = program.lines if program is not None else {}
+        is_explicitly_required = rule.required and "required" in written
+        if rule.has_failover and ("start_sequence" in written or is_explicitly_required):
             rule = dataclasses.replace(rule, overrides_autostart=True)
+
         if rule.has_failover and self._entries:
             namespec = f"{application}:{name}"
             has_dependents = f":{name}" in managed.entries or namespec in managed.entries

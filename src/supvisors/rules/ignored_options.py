@@ -17,6 +17,7 @@ from supvisors.domain.sections import (
     Section,
     UnreadOption,
     is_schedule,
+    may_be_other_word,
     similar_option,
 )
 from supvisors.rules import NO_XML, parse_files
@@ -66,10 +67,11 @@ def unread_problem(option: UnreadOption) -> ConfigProblem | None:
 
 
 def _is_misspelled(option: UnreadOption) -> bool:
-    """Return whether the value of an unknown option fits the rule option with a similar name.
+    """Return whether an unknown option is meant to be the rule option with a similar name."""
+    if not may_be_other_word(option.name):
+        return True
 
-    The name alone is not enough, because another plugin may read `scheduler = celery`.
-    """
+    # Another plugin may read `scheduler = celery`, so the value decides.
     intended = similar_option(option.name)
     if intended == "schedule":
         return is_schedule(option.name, option.value)
@@ -106,7 +108,8 @@ def unknown_requirements(
     """Yield a problem for each entry of `requires` that names no process of its own group.
 
     Args:
-        exists: returns whether another host has the process with a namespec.
+        exists: returns whether another host has the process with a namespec, or whether the
+            cluster has the application with a name.
     """
     for section in sections:
         for entry in _entries(section):
@@ -116,6 +119,9 @@ def unknown_requirements(
             hint = name_hint(entry, (f"{prefix}:{name}" for name in sections[0].kinds), "processes")
             line = section.options["requires"][1]
             text = f"no host has such a process in {group}"
+            if ":" not in entry:
+                text = f"{entry} is a process, but an entry without a colon names an application"
+                hint = f"Write :{entry} instead"
             yield ConfigProblem(section.file, line, "requires", entry, text, hint, section.header)
 
 
@@ -144,6 +150,10 @@ def _entries(section: Section) -> list[str]:
 def _is_unknown(
     entry: str, group: str, sections: tuple[Section, ...], exists: Callable[[str], bool]
 ) -> bool:
+    # For example, `redis` was written instead of `:redis`.
+    if ":" not in entry:
+        return entry in sections[0].kinds and not exists(entry)
+
     # Another application may be deployed later, and its dependents wait for that.
     prefix, _, name = entry.partition(":")
     if prefix not in ("", group) or not name:

@@ -97,7 +97,7 @@ def test_autostart_false_starts_only_by_command(tmp_path: Path) -> None:
             + program("db", "startsecs = 0\nautostart = false")
             + program("demo", "startsecs = 0\nautostart = false\nautorestart = true")
             + program("restore", "autostart = false", "true")
-            + program("broken", "autostart = false\nautorestart = false\nstartretries = 0", "false")
+            + program("broken", "autostart = false\nstartretries = 0", "false")
             + program("long", "startsecs = 0\nautostart = false\nautorestart = false")
             + program("tool", f"startsecs = 0\nautostart = {tool}")
         )
@@ -145,7 +145,7 @@ def test_an_ignored_option_blocks_an_update_but_no_service(tmp_path: Path) -> No
         own = group("shop", "web, redis", f"failover = together\n{group_options}")
         return own + program("web", f"startsecs = 0\n{options}") + program("redis")
 
-    mistakes = shop("requires = :redis, :reddis", "readiness = tcp=1")
+    mistakes = shop("requires = :redis, :reddis, redis", "readiness = tcp=1")
     with managed(tmp_path, "<root/>", OPTIONS, mistakes) as hosts:
         hosts.start()
         wait_for(lambda: starts(tmp_path, "web"), hosts.logs)

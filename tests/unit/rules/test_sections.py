@@ -153,6 +153,10 @@ def ignored(directory: Path, text: str) -> list[str]:
     ("text", "facts"),
     [
         (shop(web="shedule = 0 0 * * *"), ("shop.conf:7", "meant schedule")),
+        (shop(web="shedule = @daily"), ("shop.conf:7", "meant schedule")),
+        (shop(web="shedule = 0 30 2 * * *"), ("shop.conf:7", "meant schedule")),
+        (shop(web="readyness = tcp:80"), ("shop.conf:7", "meant readiness")),
+        (shop("floating_ip = 192.0.2.50"), ("shop.conf:4", "meant floating_address")),
         (shop(web="livenes = tcp=80"), ("shop.conf:7", "meant liveness")),
         (shop(web="require = :db"), ("shop.conf:7", "meant requires")),
         (shop("floating-address = 192.0.2.50"), ("shop.conf:4", "meant floating_address")),
@@ -174,6 +178,7 @@ def test_an_ignored_option_has_its_line_and_fix(
 
 def test_the_options_of_other_plugins_are_allowed(tmp_path: Path) -> None:
     options = "scheduler = celery\nscheduled = true\ninstance = 3\ndependent_startup = true\n"
+    options += "restart_time = 5\n"
     other = "[program:other]\ncommand = true\naddress = 192.0.2.1\n"
     assert ignored(tmp_path, shop(web=options) + other) == []
     assert (
@@ -192,6 +197,7 @@ def test_a_schedule_implies_failover_without_a_group(tmp_path: Path) -> None:
     [
         ("", "autostart = false", ["web"]),
         ("", "autostart = false\nstart_sequence = 1", ["tool", "web"]),
+        ("", "autostart = false\nrequired = true", ["tool", "web"]),
         ("requires = :tool", "autostart = false", ["tool", "web"]),
         ("autostart = false", "autostart = false", ["tool", "web"]),
         ("autostart = false", "schedule = 0 0 * * *", ["web"]),
@@ -221,3 +227,21 @@ def test_one_host_with_autostart_false_does_not_switch_a_program_off(
     modes = (StartMode.BY_COMMAND, other)
     infos = [ProcessInfo("shop", "web", ProcessState.STOPPED, start_mode=each) for each in modes]
     assert from_xml().process("shop", "web").for_sections(infos).start_sequence == sequence
+
+
+@pytest.mark.parametrize(
+    ("group", "web", "tool", "mode"),
+    [
+        ("", "autostart = false", "schedule = 0 0 * * *", StartMode.BY_COMMAND),
+        ("", "autostart = false\nautorestart = true", "schedule = 0 0 * * *", StartMode.AUTOMATIC),
+        ("", "autostart = false", "schedule = 0 0 * * *\nautostart = false", StartMode.AUTOMATIC),
+        ("schedule = 0 0 * * *", "", "", StartMode.SCHEDULED),
+        ("schedule = 0 0 * * *", "readiness = tcp=80", "", StartMode.AUTOMATIC),
+    ],
+)
+def test_a_schedule_beside_a_program_switches_it_off_unless_it_is_evidently_a_server(
+    group: str, web: str, tool: str, mode: StartMode, tmp_path: Path
+) -> None:
+    text = shop(group, web).replace("= web", "= web, tool")
+    text += f"[program:tool]\ncommand = true\n{tool}\n"
+    assert start_mode_of(read(tmp_path, text).configs["shop:web"]) is mode

@@ -180,10 +180,11 @@ class RulesSource:
             for host, text in hosts.items()
             if self.is_director(host)
         }
+        known = {*elsewhere, *processes, *self._active().applications}
         if step == "adopt":
-            written = without_unknown_entries(written, elsewhere)
+            written = without_unknown_entries(written, known)
         elif step != "revert":
-            reject_unknown_entries(written, elsewhere)
+            reject_unknown_entries(written, known)
 
         directors = filter(self.is_director, (each.name for each in self._settings().addresses))
         sections = self.sections.after(step, written, has_all_directors={*directors} <= {*written})

@@ -145,6 +145,7 @@ def reject_unknown_entries(hosts: Mapping[str, GroupSections], elsewhere: Set[st
     """Raise `CommandRejectedError` if `requires` names a process that its group lacks."""
     known = set(elsewhere)
     for groups in hosts.values():
+        known.update(groups)
         for name, sections in groups.items():
             known.update(f"{name}:{process}" for each in sections[:1] for process in each.kinds)
 
@@ -173,7 +174,7 @@ class SectionWatch:
 
     Args:
         run: runs a command on this agent.
-        exists: returns whether any host has the process with a namespec.
+        exists: returns whether the cluster has a process or an application with a name.
     """
 
     def __init__(
@@ -225,7 +226,7 @@ class SectionWatch:
             if name in self._new and not error:
                 continue  # it is being adopted
             if error:
-                title = f"{name} is not started: {error}"
+                title = f"{name} is not started: {error.removesuffix('.')}"
                 hint = "correct the file, and run 'supvisors cluster update'"
                 yield Notice("rule_options_invalid", title, hint, name)
                 continue

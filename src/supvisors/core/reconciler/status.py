@@ -51,6 +51,8 @@ REJECTION_PAUSE_S: Final = 0.5
 
 #: The failures after which the master starts a service again.
 _REPAIRED: Final = (Reason.CRASHED, Reason.HOST_LOST, Reason.HOST_SHUT_DOWN)
+#: An update replaces the phase of a failed start.
+_FAILED_OR_UPDATED: Final = (Phase.START_FAILED, Phase.STOPPED_BY_UPDATE)
 _INTERRUPTED_BY_SHUTDOWN: Final = (State.STARTING, State.READY, State.OUTDATED, State.RELOCATING)
 _OUT_OF_CONTACT: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostState.SHUT_DOWN})
 
@@ -310,9 +312,9 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
 
 
 def _has_had_its_only_run(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a one-shot program with `autostart = false` has run since its last command."""
+    """Return whether a program with `autostart = false` stays down until its next command."""
     desired = slot.desired
-    if not (slot.rule.start_mode is StartMode.BY_COMMAND and slot.rule.is_one_shot(slot.kind)):
+    if slot.rule.start_mode is not StartMode.BY_COMMAND:
         return False
 
     # It was started before its `autostart` applied, and may be a server with `autorestart = false`.
@@ -323,9 +325,18 @@ def _has_had_its_only_run(slot: Slot, run: RunRecord) -> bool:
     if run.phase is Phase.CANCELLED:
         return False
 
-    is_named = desired.restart.kind is not CauseKind.RESTART_APPLICATION
-    is_restarted = is_named and run.generation < desired.restart.timestamp
-    return is_final(slot, run) and not is_restarted
+    # A program with Supervisor's defaults may be a server, and fails over once it has started. If
+    # the operator's own start fails, it stays FATAL, as under plain Supervisor.
+    is_by_operator = run.cause.kind in (CauseKind.START, CauseKind.MANUAL_START)
+    has_failed_start = not run.has_started and run.phase in _FAILED_OR_UPDATED
+    if not slot.rule.is_one_shot(slot.kind) and not (is_by_operator and has_failed_start):
+        return False
+
+    # `restart shop:restore` runs it again, but `restart shop` does not.
+    is_own_restart = desired.restart.kind is not CauseKind.RESTART_APPLICATION
+    if is_own_restart and run.generation < desired.restart.timestamp:
+        return False
+    return is_final(slot, run)
 
 
 def _delayed_status(cluster: Cluster, slot: Slot) -> Status | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from supervisor.datatypes import RestartUnconditionally
 from supervisor.options import ProcessConfig, ProcessGroupConfig, UnhosedConfigParser
 
 from supvisors.domain.runs import ProgramKind, StartMode
@@ -37,16 +38,25 @@ def set_start_modes(
     Args:
         own_header: the group's section, or that of its only program.
     """
-    others = []
-    for config in group.process_configs:
-        if _has_schedule(parser, (own_header, config.supvisors_section)):
-            config.environment = {**config.environment, JOB_VARIABLE: "1"}
-            config.supvisors_start_mode = StartMode.SCHEDULED
-        elif kind_of(config) is not ProgramKind.FLOATING_ADDRESS:
-            others.append(config)
+    programs = [c for c in group.process_configs if kind_of(c) is not ProgramKind.FLOATING_ADDRESS]
+    jobs = [each for each in programs if _has_schedule(parser, each.supvisors_section)]
+    others = [each for each in programs if not _has_schedule(parser, each.supvisors_section)]
+    has_server = _has_evident_server(parser, own_header, others)
 
-    # If all have `autostart = false`, that only keeps every host from starting its own copy.
-    if not any(config.autostart for config in others):
+    # A schedule in the group's section is a mistake, which must neither start a group of jobs as
+    # services nor keep a web server down.
+    if _has_schedule(parser, own_header) and not has_server:
+        jobs = programs
+        others = []
+
+    for config in jobs:
+        config.environment = {**config.environment, JOB_VARIABLE: "1"}
+        config.supvisors_start_mode = StartMode.SCHEDULED
+
+    # If all have `autostart = false`, that only keeps every host from starting its own copy. A job
+    # without that option counts, as `backup` beside `restore`, but must not switch off a server.
+    deciding = others if has_server else programs
+    if not any(config.autostart for config in deciding):
         return
 
     for config in others:
@@ -54,10 +64,22 @@ def set_start_modes(
             config.supvisors_start_mode = StartMode.BY_COMMAND
 
 
-def _has_schedule(parser: UnhosedConfigParser, headers: Iterable[str]) -> bool:
-    return any(
-        is_schedule(name, value)
-        for header in headers
-        if header.startswith(("group:", "program:", "fcgi-program:"))
-        for name, value in parser.items(header)
-    )
+def _has_evident_server(
+    parser: UnhosedConfigParser, own_header: str, programs: Iterable[ProcessConfig]
+) -> bool:
+    """Return whether a group has options that only a long-running program would need."""
+    if parser.has_option(own_header, "floating_address"):
+        return True
+
+    for config in programs:
+        section = config.supvisors_section
+        has_check = any(parser.has_option(section, name) for name in ("readiness", "liveness"))
+        if has_check or config.autorestart is RestartUnconditionally:
+            return True
+    return False
+
+
+def _has_schedule(parser: UnhosedConfigParser, header: str) -> bool:
+    if not header.startswith(("group:", "program:", "fcgi-program:")):
+        return False
+    return any(is_schedule(name, value) for name, value in parser.items(header))

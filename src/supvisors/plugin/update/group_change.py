@@ -135,7 +135,8 @@ class GroupChange:
 
         # A command such as a restore is not repeated, even if the update interrupts it.
         is_by_command = start_mode_of(hooks.process.config) is StartMode.BY_COMMAND
-        if is_by_command and instruction.is_one_shot and not instruction.is_sequenced:
+        is_over = instruction.is_one_shot or phase is Phase.START_FAILED
+        if is_by_command and is_over and not instruction.is_sequenced:
             return False
 
         if phase in ACTIVE_PHASES:
