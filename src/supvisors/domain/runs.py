@@ -352,7 +352,7 @@ class RunCommand:
     Commands may therefore be late, lost or repeated.
 
     Attributes:
-        failures: the initial value of `Run.failures`.
+        failures, disturbance: the initial values of these fields of `Run`.
     """
 
     incarnation: str
@@ -361,6 +361,7 @@ class RunCommand:
     round: int = 0
     self_fence_s: int = 0
     failures: int = 0
+    disturbance: Disturbance = Disturbance.NONE
 
 
 @immutable

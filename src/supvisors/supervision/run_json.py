@@ -67,7 +67,8 @@ def cause_from_json(content: Any) -> ProcessCause:
 
 def command_from_json(content: Any) -> RunCommand:
     """Parse the run ID that accompanies a start or stop command; raise ValueError if invalid."""
-    return _build(RunCommand, _object(content))
+    disturbance = Disturbance(_object(content).get("disturbance", ""))
+    return _build(RunCommand, content, disturbance=disturbance)
 
 
 def execution_from_json(content: Any) -> ExecutionId:

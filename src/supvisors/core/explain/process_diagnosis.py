@@ -923,6 +923,14 @@ def _failed_checks(
         if health.state is HealthState.LATE:
             fix += ", or raise 'within' in its readiness check if it needs more time"
 
+        # New code that hangs is restarted only rarely, or never if it has no liveness check.
+        if outcomes and (move := texts.move_instead(outcomes[0].slot)):
+            disturbance = texts.DISTURBANCES[outcomes[0].slot.disturbance]
+            fix += (
+                f". It stays on its host, because {disturbance}. Correct the cause and run "
+                f"'supvisors restart {name}'. If its host is to blame, run '{move}'"
+            )
+
         warning = Notice(
             "check_failed", f"{name} is {state} on {address.name}{reason}", fix, address.name
         )

@@ -673,12 +673,16 @@ def hint(
         text = text.replace("start {name}'", "start {name} --host {host}'")
 
     info = info_at(slot.namespec, _host(outcome))
-    return _with_readable_log(text, cluster, outcome, info).format(
+    text = _with_readable_log(text, cluster, outcome, info).format(
         name=slot.namespec,
         application=slot.namespec.partition(":")[0],
         subject=outcome.status.subject,
         host=_host(outcome),
     )
+
+    if outcome.status.reason in RETRIES and (move := move_instead(slot)):
+        text += f". If its host is to blame, run '{move}'"
+    return text
 
 
 def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
@@ -698,9 +702,6 @@ def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
         return "repair that link"
     if _duplicates(outcome):
         return _KEEP
-    if status.reason in RETRIES and (move := move_instead(outcome.slot)):
-        escaped = move.replace("{", "{{").replace("}", "}}")
-        return f"{_KEEPS_TRYING}. If its host is to blame, run '{escaped}'"
     if text := _texts(status)[1]:
         return text
 

@@ -806,6 +806,11 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
         is_moved = desired.move.timestamp == timestamp and is_moved_away(slot, run)
         is_kept = any(e.is_active and e.address == desired.move.address for e in slot.live_runs)
         return is_restarted or (is_moved and not is_kept)
+
+    # The move of a program that is being retried starts it on the named host.
+    if desired.move.timestamp == timestamp and slot.disturbance:
+        return True
+
     is_done = slot.rule.completes_once and run is not None and run.phase is Phase.COMPLETED
     return desired.start.timestamp == timestamp and (is_restarted or not is_done)
 

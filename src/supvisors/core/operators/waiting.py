@@ -182,7 +182,12 @@ class WaitingRequests:
         if request.action == "drain":
             for name in wait.applications:
                 for outcome in self._control_loop.of_application(name):
-                    if _is_caused_by(wait, outcome) or _runs_on(outcome, request.names[0]):
+                    is_leaving = _awaits_first_attempt_elsewhere(outcome, request.names[0])
+                    if (
+                        is_leaving
+                        or _is_caused_by(wait, outcome)
+                        or _runs_on(outcome, request.names[0])
+                    ):
                         yield outcome
         elif request.action in _OF_ALL_APPLICATIONS:
             yield from self._of_all_applications(is_stop=request.action in _STOPS)
@@ -284,6 +289,10 @@ class WaitingRequests:
         if action == "drain" and state is State.READY:
             ending = (each for each in slot.live_runs if not each.is_active)
             return not any(map(self._is_reachable, ending))
+
+        # A program that was failing on the drained host may well work on the next one.
+        if action == "drain" and _awaits_first_attempt_elsewhere(outcome, wait.request.names[0]):
+            return False
 
         if _is_accepted_while_blocked(wait, outcome):
             return self._clock.now >= wait.accepted_s + REQUIREMENT_WAIT_S
@@ -478,6 +487,16 @@ def _is_not_restarted(wait: _Wait, outcome: SlotOutcome) -> bool:
     # A rolling restart leaves out the programs that were down when it was accepted.
     is_included = outcome.slot.desired.restart.timestamp >= wait.timestamp
     return is_old and is_included and wait.request.action in _RESTARTS
+
+
+def _awaits_first_attempt_elsewhere(outcome: SlotOutcome, drained: str) -> bool:
+    """Return whether a program that was retried in place is being tried on its next host."""
+    run = outcome.slot.run
+    if run is None or not outcome.slot.disturbance:
+        return False
+    if outcome.status.reason is Reason.BACK_OFF:
+        return run.address == drained
+    return outcome.status.reason is Reason.RETRYING and run.previous_address == drained
 
 
 def _is_accepted_while_blocked(wait: _Wait, outcome: SlotOutcome) -> bool:

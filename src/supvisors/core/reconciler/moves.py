@@ -602,17 +602,31 @@ class Moves:
             return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
 
         # If several programs postpone the move, the status must not depend on their order.
-        postponed = [
-            status
-            for slot, run in active
-            if (status := _postponed_status(self._cluster, slot, run, cause))
-        ]
+        postponed = []
+        for slot, run in active:
+            if slot.unmet:
+                slot = self._in_next_home(slot)
+            if status := _postponed_status(self._cluster, slot, run, cause):
+                postponed.append(status)
         if postponed:
             return min(postponed, key=lambda each: (each.state is State.OUTDATED, each.reason))
 
         if job := self._awaited_job(cause):
             return Status(State.OUTDATED, Reason.RUNNING_JOB, job, cause)
         return Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
+
+    def _in_next_home(self, slot: Slot) -> Slot:
+        """Return a program without the unmet entries that a move of its application may meet.
+
+        A database that fails after an operator's restart is retried in place. If its host is to
+        blame after all, the web server that requires it must not hold up the operator's move.
+        """
+        retried = {
+            each.namespec
+            for each in self._slots
+            if each.disturbance and not _is_stopped(each) and not each.desired.is_disabled
+        }
+        return replace(slot, unmet=tuple(each for each in slot.unmet if each.entry not in retried))
 
     def _awaited_job(self, cause: Cause) -> str:
         """Return a scheduled job that must end before a drain moves the application, or ''.
@@ -629,7 +643,7 @@ class Moves:
 
         # A web server that has crashed cannot start on the drained host. It must not stay down for
         # the hours that a backup may take.
-        if any(_has_just_gone_down(outcome) for outcome in self._outcomes):
+        if any(_is_down_without_host(outcome) for outcome in self._outcomes):
             return ""
 
         for job in self._application.running_jobs:
@@ -753,8 +767,8 @@ def _may_work(outcome: SlotOutcome) -> bool:
     return outcome.own_status.state in IN_PROGRESS and not has_failed and not slot.unmet
 
 
-def _has_just_gone_down(outcome: SlotOutcome) -> bool:
-    """Return whether a program that was working, and not in a crash loop, has no host to start."""
+def _is_down_without_host(outcome: SlotOutcome) -> bool:
+    """Return whether a program that was not in a crash loop is down, and fits on no host."""
     run = outcome.slot.run
     was_working = run is not None and run.has_started and not run.is_retry
     return was_working and outcome.own_status.state is State.UNSCHEDULABLE

@@ -19,7 +19,9 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.observe import as_replaced, with_self_fence
 from supvisors.core.reconciler.placement import pending_reserve
+from supvisors.core.reconciler.runs import has_crashed, has_rebooted
 from supvisors.domain.immutable import replace
+from supvisors.domain.runs import Disturbance
 
 
 def assign_runs(draft: Draft, occupancy: Occupancy) -> Cluster:
@@ -83,11 +85,8 @@ def _with_new_run(
         is_retry=attempt.is_retry,
         probation_s=0 if slot.rule.wait_exit else attempt.cause.healthy_s,
         previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
+        disturbance=_inherited_disturbance(cluster, slot, host),
     )
-
-    # Its host will report the same, but the explanation must not lapse until then.
-    if slot.run is not None and slot.run.disturbance and slot.run.address == host:
-        run = replace(run, disturbance=slot.run.disturbance)
 
     # The runs on lost hosts are remembered, so that they can be stopped if their hosts return.
     previous = slot.assignment or Assignment(slot.namespec, slot.replica, run)
@@ -102,3 +101,19 @@ def _with_new_run(
         unhealthy_hosts=attempt.unhealthy_hosts,
     )
     return replace(slot, assignment=assignment, changed_s=cluster.now_s, reserved_on="")
+
+
+def _inherited_disturbance(cluster: Cluster, slot: Slot, host: str) -> Disturbance:
+    """Return the disturbance with which a program's next run begins on a host."""
+    run = slot.run
+
+    # After the loss or reboot of a host, no operator may be there to move the program once more.
+    if run is None or not cluster.is_reporting(run.address) or has_rebooted(cluster, run):
+        return Disturbance.NONE
+
+    # An operator who moves a web server with bad code must not start a tour of all hosts. But if
+    # a server that worked fails after a drain, the new host is probably to blame.
+    was_failing = run.is_retry or has_crashed(run) or not slot.is_ready(run)
+    if host == run.address or was_failing:
+        return run.disturbance
+    return Disturbance.NONE

@@ -104,7 +104,8 @@ class FailoverStart:
 
         if self._tracker.conditions.has_master and (host := self._policy.stopping_host(self._name)):
             yield from self._await_start_by(host)
-            if self._policy.is_job_of_other_host(self._name):
+            is_init_job = self._tracker.instruction(self._name).is_init_job
+            if is_init_job and self._policy.is_skipped_by_group_start(self._name):
                 return  # that host has started the group, with its init jobs
 
         if self._policy.may_ask_master(is_trusted=not is_local()):
@@ -193,7 +194,7 @@ class FailoverStart:
         self._policy.withdraw_stop(self._name)  # so that the master starts it as soon as it can
         if problem:
             raise self._runs.start_fault(problem)
-        if rejection is not Rejection.ELSEWHERE:
+        if rejection is not Rejection.ELSEWHERE:  # on another host, it counts as started
             raise self._runs.fault(self._hooks, rejection)
 
     def _await_command(self) -> _Steps:

@@ -394,9 +394,9 @@ class RunControl:
         )
 
     def skips_unscheduled_job(self, hooks: ProcessHooks) -> bool:
-        """Return whether Supervisor's start command meets a job that the rules lack, and log that.
+        """Return whether a section has a schedule that the active rules lack, and warn if so.
 
-        The command would only resume its schedule. It must not fail, because a deployment script
+        Supervisor's start command then does nothing. It must not fail, because a deployment script
         may give it directly after `supervisorctl update`, before the rules are adopted.
         """
         is_scheduled = self.tracker.instruction(hooks.namespec).is_scheduled

@@ -36,7 +36,7 @@ def _check_single_starts(guard: Guard, runs: RunControl, calls: PendingCalls) ->
     policy = runs.tracker.failover
     find = guard.wrap(find_hooks, None)
     skips_unscheduled_job = guard.wrap(runs.skips_unscheduled_job, False)
-    is_idle_job = guard.wrap(policy.is_idle_job, False)
+    only_resumes_schedule = guard.wrap(policy.only_resumes_schedule, False)
     was_started_too_early = guard.wrap(policy.was_started_too_early, False)
     is_placed_by_master = guard.wrap(policy.is_placed_by_master, False)
 
@@ -53,7 +53,7 @@ def _check_single_starts(guard: Guard, runs: RunControl, calls: PendingCalls) ->
                 return start_one(self, name, wait)
 
         start = FailoverStart(runs, calls, hooks, start_here, wait=bool(wait))
-        if is_idle_job(hooks.namespec):
+        if only_resumes_schedule(hooks.namespec):
             return start.resume_schedule()
         if was_started_too_early(hooks.namespec):
             return start.restart(self.stopProcess(name, True))
@@ -71,7 +71,7 @@ def _select_processes_to_start(guard: Guard, runs: RunControl) -> None:
     start_all = interface.startAllProcesses
     policy = runs.tracker.failover
     is_skipped = guard.wrap(runs.is_skipped_by_start_all, False)
-    is_job_of_other_host = guard.wrap(policy.is_job_of_other_host, False)
+    is_skipped_by_group_start = guard.wrap(policy.is_skipped_by_group_start, False)
     was_started_too_early = guard.wrap(policy.was_started_too_early, False)
 
     @functools.wraps(start_all)
@@ -84,7 +84,7 @@ def _select_processes_to_start(guard: Guard, runs: RunControl) -> None:
 
     def needs_start(process: Subprocess) -> bool:
         hooks = hooks_of(process)
-        if hooks is not None and is_job_of_other_host(hooks.namespec):
+        if hooks is not None and is_skipped_by_group_start(hooks.namespec):
             return False
         if hooks is not None and was_started_too_early(hooks.namespec):
             return True

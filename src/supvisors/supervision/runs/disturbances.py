@@ -2,8 +2,8 @@
 
 A web server that worked until it was restarted with bad code would fail on any other host too, and
 so would one whose database an operator has stopped. The host reports this in `Run.disturbance`, and
-the master then retries the program in place. The mark passes from one run to the next, until the
-program has worked again or has left the host.
+the master then retries the program in place. It passes the mark on to the next run, and the host
+clears it once the program has worked again.
 """
 
 from __future__ import annotations

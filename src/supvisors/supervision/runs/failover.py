@@ -52,18 +52,25 @@ class FailoverPolicy:
             and self._conditions.obstacle(self._programs.get(namespec)) is None
         )
 
-    def is_idle_job(self, namespec: str) -> bool:
+    def only_resumes_schedule(self, namespec: str) -> bool:
         """Return whether `supervisorctl start` only resumes a schedule, as for a systemd timer."""
         return (
             self._conditions.instruction(namespec).is_scheduled
             and self._conditions.obstacle(self._programs.get(namespec)) is None
         )
 
-    def is_job_of_other_host(self, namespec: str) -> bool:
-        """Return whether the start of a group skips a job, so that not every host repeats it."""
+    def is_skipped_by_group_start(self, namespec: str) -> bool:
+        """Return whether the start of a group skips a program, which every host would repeat."""
         instruction = self._conditions.instruction(namespec)
         if instruction.is_scheduled:
             return False  # its start only resumes the schedule
+
+        # `start all` on a standby must not run `restore` against the live data of another host.
+        _, *siblings = self._unit_of(namespec)
+        is_standby = any(each.assigned_to for each in siblings)
+        if is_standby and not instruction.is_sequenced:
+            return True
+
         is_stopped_here = self._programs.get(namespec).local_stop is not None
         if instruction.keeps_running or instruction.is_held or is_stopped_here:
             return False
@@ -98,7 +105,7 @@ class FailoverPolicy:
         return ""
 
     def give_up_waiting(self, namespec: str) -> None:
-        """Record that `stopping_host` has not started a program within `STOPPING_HOST_WAIT_S`."""
+        """Record that a start has stopped waiting, because the other host is lost or too late."""
         self._waited_in_vain_s[namespec.partition(":")[0]] = self._monotonic_s()
 
     def was_started_too_early(self, namespec: str) -> bool:

@@ -193,7 +193,12 @@ class ProgramTable:
         """Return a new run whose ID invalidates a start command that is on its way."""
         # The master may still have a record of a dropped run, and would ignore a lower ID.
         highest = program.highest_run_id or self._dropped_run_id
-        return Run(self._incarnation, highest + 2, origin, generation)
+
+        # As after a restart without a master. Otherwise the start command carries the disturbance.
+        disturbance = Disturbance.NONE
+        if program.run is not None and program.run.incarnation == self._incarnation:
+            disturbance = program.run.disturbance
+        return Run(self._incarnation, highest + 2, origin, generation, disturbance=disturbance)
 
     def begin(self, namespec: str, run: Run) -> None:
         """Make a new run the program's last one."""
@@ -206,8 +211,6 @@ class ProgramTable:
         self.set_local_stop(program, None)
         if (previous := program.run) and (previous.health_restarts or previous.error):
             run = replace(run, health_restarts=previous.health_restarts, error=previous.error)
-        if previous and previous.disturbance and previous.incarnation == self._incarnation:
-            run = replace(run, disturbance=previous.disturbance)
         self.put(ProgramReport(namespec, run.run_id, run))
 
     def begin_successor(self, program: Program, run: Run) -> None:

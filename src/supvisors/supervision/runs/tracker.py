@@ -103,7 +103,10 @@ class RunTracker:
         for each in instructions.programs:
             if self.conditions.is_unchecked(each.namespec):
                 self.programs.add(each.namespec).is_autostart_over = True
-            self._follow_other_hosts(each)
+
+            # An operator has stopped a database that may run elsewhere, under `failover = spread`.
+            if each.is_stopped and not self.instruction(each.namespec).is_stopped:
+                self.record_operator_action(each.namespec, Disturbance.STOP)
 
         spawned = (each for each in self.programs if each.has_process)
         previous = [(each, self.instruction(each.namespec)) for each in spawned]
@@ -114,16 +117,6 @@ class RunTracker:
         self._rules_digest = instructions.rules_digest
         for program, before in previous:
             self.health.apply_instruction(program, before, is_reload=is_reload)
-
-    def _follow_other_hosts(self, new: Instruction) -> None:
-        """Apply what a new instruction shows about the other hosts to the local disturbances."""
-        # An operator has stopped a database that may run elsewhere, under `failover = spread`.
-        if new.is_stopped and not self.instruction(new.namespec).is_stopped:
-            self.record_operator_action(new.namespec, Disturbance.STOP)
-
-        # The program has left. If it fails over to this host next month, that is a new beginning.
-        if new.assigned_to:
-            self.programs.set_disturbance(self.programs.get(new.namespec), Disturbance.NONE)
 
     def record_operator_action(self, namespec: str, kind: Disturbance) -> None:
         """Record an operator's STOP or SIGNAL, before it takes effect; see `disturbances.py`."""
@@ -163,6 +156,7 @@ class RunTracker:
             command.round,
             self_fence_s=self_fence_s,
             failures=command.failures,
+            disturbance=command.disturbance,
         )
         self.programs.begin(namespec, run)
         return None
@@ -244,6 +238,8 @@ class RunTracker:
     def hand_over_retries(self, namespec: str, failures: int, startretries: int) -> bool:
         """Return whether Supervisor should give up on a start early, so that the master retries.
 
+        If so, also record that this host resumes the retries if the master disappears.
+
         Args:
             failures: how often the current start has failed.
             startretries: Supervisor's option of that name.
@@ -256,7 +252,12 @@ class RunTracker:
         if not is_retried or instruction.is_disabled or not self.conditions.has_master:
             return False
 
-        self.programs.get(namespec).has_retries_left = True
+        # The master does not repeat the failed start of a program that runs only by command.
+        program = self.programs.get(namespec)
+        if not instruction.is_sequenced and not (program.run and program.run.has_started):
+            return False
+
+        program.has_retries_left = True
         return True
 
     def awaits_restart(self, namespec: str) -> bool:

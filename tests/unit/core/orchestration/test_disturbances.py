@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import BY_COMMAND
+from supvisors.domain.runs import BY_COMMAND, HealthState
 from supvisors.rules import parse_rules
 from supvisors.supervision.runs.disturbances import SETTLE_S
 from tests.support.core.managed import ManagedCluster
@@ -16,14 +16,14 @@ DB = "shop:db"
 WEB = "shop:web"
 RULES = """<root><application name="shop">
   <failover>{}</failover><addresses>{}, gamma</addresses>
-  <program name="web"><required>true</required></program>
+  <program name="web"><required>true</required>{}</program>
   <program name="db"><required>true</required></program>
 </application></root>"""
 CANNOT_START = (S.STARTING, S.BACKOFF, S.FATAL)
 
 
-def shop(failover: str = "together", home: str = "beta") -> ManagedCluster:
-    rules, _ = parse_rules(RULES.format(failover, home).encode(), "rules.xml", None)
+def shop(failover: str = "together", home: str = "beta", requires: str = "") -> ManagedCluster:
+    rules, _ = parse_rules(RULES.format(failover, home, requires).encode(), "rules.xml", None)
     programs = {f"shop:{name}": rules.process("shop", name) for name in ("db", "web")}
     cluster = ManagedCluster(programs, {"shop": rules.application("shop")})
     cluster.run_for(5)
@@ -74,6 +74,57 @@ def test_move_takes_along_the_program_that_is_being_retried() -> None:
     assert cluster.where(DB) == cluster.where(WEB) == ("gamma",)
     assert (response := cluster.response(request)) is not None
     assert not response.fault, response.text
+
+
+@pytest.mark.parametrize("command", ["move", "drain"])
+def test_server_does_not_hold_up_the_move_of_the_failing_database_that_it_requires(
+    command: str,
+) -> None:
+    cluster = shop(requires="<requires>:db</requires>")
+    cluster.answers[f"{DB} at beta"] = CANNOT_START
+    cluster.ask_master("restart_process", DB)
+    cluster.run_for(5)
+    assert cluster.where(WEB) == ("beta",)
+
+    if command == "move":
+        request = cluster.ask_master("move", DB, WEB, address="gamma")
+    else:
+        request = cluster.ask_master("drain", "beta")
+    cluster.run_for(10)
+    assert cluster.where(DB) == cluster.where(WEB) == ("gamma",)
+    assert (response := cluster.response(request)) is not None
+    assert not response.fault, response.text
+
+
+def test_service_that_has_not_worked_again_is_retried_in_place_after_a_move() -> None:
+    cluster = shop()
+    restart_with_bad_code(cluster)
+
+    cluster.answers[WEB] = CANNOT_START
+    cluster.ask_master("move", DB, WEB, address="gamma")
+    commands = cluster.run_for(15)
+    assert [each for each in commands if DB in each] == [
+        f"stop {DB} at beta",
+        f"start {DB} at gamma",
+    ]
+
+
+def test_service_that_worked_leaves_a_faulty_host_to_which_it_was_moved() -> None:
+    cluster = shop()
+    cluster.answers[f"{WEB} at gamma"] = CANNOT_START
+    cluster.ask_master("move", DB, WEB, address="gamma")
+    cluster.run_for(15)
+    assert cluster.where(DB) == cluster.where(WEB) == ("beta",)
+
+
+def test_warning_about_a_failed_check_after_a_restart_offers_a_move() -> None:
+    cluster = shop()
+    cluster.ask_master("restart_process", WEB)
+    cluster.run_for(2)
+
+    cluster.deliver("beta", cluster.taps["beta"].health(WEB, HealthState.UNHEALTHY, "timed out"))
+    cluster.run_for(2)
+    assert_mentions(str(cluster.core.view().warnings), "unhealthy", "supvisors move shop HOST")
 
 
 @pytest.mark.parametrize("failover", ["together", "spread"])

@@ -21,7 +21,9 @@ from supvisors.supervision.runs.tracker import MASTER_WAIT_S, RunTracker
 DB = "shop:db"
 WEB = "shop:web"
 JOB = "shop:report"
-SERVICE = Instruction("", is_service=True, keeps_running=True, counts_failures=True)
+SERVICE = Instruction(
+    "", is_service=True, is_sequenced=True, keeps_running=True, counts_failures=True
+)
 
 
 class Shop:
@@ -50,6 +52,8 @@ class Shop:
         self.now_s += 1
         self.runs.gone(name)
         command = RunCommand("boot", self.runs.programs.get(name).highest_run_id + 1)
+        if last := self.runs.run(name):
+            command = replace(command, disturbance=last.disturbance)
         assert self.runs.start_by_command(name, command) is None
         self.runs.spawned(name)
         if works:
@@ -127,11 +131,12 @@ def test_process_that_passes_no_liveness_check_has_not_worked_again(shop: Shop) 
     assert shop.run(WEB).disturbance is Disturbance.RESTART
 
 
-def test_restart_is_forgotten_once_the_service_has_left_the_host(shop: Shop) -> None:
+def test_restart_without_a_master_explains_a_failure_too(shop: Shop) -> None:
     shop.runs.stop_locally(WEB)
-    shop.instruct(WEB, assigned_to="beta")
-    shop.start(WEB)
-    assert shop.crash_after(1) is Disturbance.NONE
+    shop.runs.gone(WEB)
+    shop.now_s += 1
+    assert shop.runs.start_manually(WEB) is None
+    assert shop.crash_after(1) is Disturbance.RESTART
 
 
 @pytest.mark.parametrize(

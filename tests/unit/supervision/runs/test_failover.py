@@ -110,3 +110,12 @@ def test_start_waits_for_the_stopping_host_once_for_each_deployment_of_a_group()
     assert runs.failover.stopping_host(WEB) == ""
     now_s += STOPPING_HOST_WAIT_S
     assert runs.failover.stopping_host(WEB) == "alpha"
+
+
+@pytest.mark.parametrize(("home", "is_skipped"), [("", False), ("alpha", True)])
+def test_group_start_runs_a_manual_program_only_in_the_home(home: str, is_skipped: bool) -> None:
+    runs = RunTracker("boot", int)
+    restore = Instruction(JOB, is_service=True, shares_host=True)
+    web = replace(restore, namespec=WEB, is_sequenced=True, assigned_to=home)
+    runs.instruct(Instructions(programs=(web, restore)))
+    assert runs.failover.is_skipped_by_group_start(JOB) is is_skipped

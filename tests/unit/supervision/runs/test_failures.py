@@ -106,7 +106,7 @@ def test_standby_repeats_an_init_job_only_for_a_stopped_application(is_stopped: 
             programs=programs, group_rules=(GroupRule("shop", is_pattern=False, has_failover=True),)
         )
     )
-    assert runs.failover.is_job_of_other_host(job.namespec) != is_stopped
+    assert runs.failover.is_skipped_by_group_start(job.namespec) != is_stopped
 
 
 def test_health_restarts_and_crashes_share_the_count() -> None:
