@@ -88,6 +88,16 @@ def test_a_job_never_starts_as_a_service(tmp_path: Path) -> None:
         assert "start automatically: shop:new, shop:web" in update(hosts)
         wait_for(lambda: len(starts(tmp_path, "new")) == 1, hosts.logs)
 
+        # The service becomes a job again, and must not be restarted as a service.
+        web_starts = len(starts(tmp_path, "web"))
+        write(hosts, shop + program("new", f"schedule = {NEVER}"))
+        for host in hosts.by_name.values():
+            host.ctl("update")
+        wait_warning(hosts, "rule_options_not_applied", "schedule of [program:new]")
+        wait_for(lambda: len(starts(tmp_path, "web")) > web_starts, hosts.logs)
+        wait_for(lambda: "no rule starts it again" in command(hosts, "why", "shop:new"), hosts.logs)
+        assert len(starts(tmp_path, "new")) == 1
+
 
 def test_autostart_false_starts_only_by_command(tmp_path: Path) -> None:
     def shop(tool: str) -> str:

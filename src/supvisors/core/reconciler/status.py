@@ -291,13 +291,8 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
 
     failed = failure(cluster, application, slot)
 
-    # A restore that has failed or was interrupted must not run again unattended.
-    if run is not None and _has_had_its_only_run(slot, run):
-        if failed is None and run.phase is Phase.START_FAILED:
-            failed = Reason.START_FAILED
-        if failed is None:
-            return Status(State.STOPPED, Reason.NOT_REQUESTED)
-        return Status(State.FAILED, failed, run.address, run.cause)
+    if run is not None and (awaiting := _status_until_next_command(slot, run, failed)):
+        return awaiting
 
     # It has failed, and its failure strategy does not start it again.
     if run is not None and failed is not None:
@@ -309,6 +304,24 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     if delayed is None:
         return None
     return replace(delayed, cause=start_cause(cluster, application, slot))
+
+
+def _status_until_next_command(slot: Slot, run: RunRecord, failed: Reason | None) -> Status | None:
+    """Return the status of a program whose section forbids an automatic restart, or None."""
+    # An update has stopped a service and turned it into a job, which the rules do not know yet.
+    if slot.rule.start_mode is StartMode.SCHEDULED:
+        is_named = slot.desired.start.kind in (CauseKind.START, CauseKind.RESTART)
+        if not is_named or is_final(slot, run):
+            return Status(State.STOPPED, Reason.NOT_REQUESTED)
+
+    # A restore that has failed or was interrupted must not run again unattended.
+    if not _has_had_its_only_run(slot, run):
+        return None
+    if failed is None and run.phase is Phase.START_FAILED:
+        failed = Reason.START_FAILED
+    if failed is None:
+        return Status(State.STOPPED, Reason.NOT_REQUESTED)
+    return Status(State.FAILED, failed, run.address, run.cause)
 
 
 def _has_had_its_only_run(slot: Slot, run: RunRecord) -> bool:
