@@ -74,6 +74,7 @@ class ProcessGroupConfig:
     process_configs: list[ProcessConfig]
     # The plugin adds this attribute.
     supvisors_sections: tuple[Section, ...]
+    supvisors_digest: str
     def __init__(
         self, options: ServerOptions, name: str, priority: int, process_configs: list[ProcessConfig]
     ) -> None: ...

@@ -27,6 +27,7 @@ from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 import supvisors
+from supvisors.plugin.config.definitions import attach_digests
 from supvisors.plugin.config.rule_sections import ADDRESS_SECTION, attach_sections, sections_of
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.run_directory import (
@@ -551,6 +552,7 @@ def install(guard: Guard) -> None:
         guard.wrap(prepare, None)(self, parser)
         groups = original(self, parser)
         guard.wrap(_read_rule_options, None)(self, parser, groups)
+        guard.wrap(attach_digests, None)(self, groups)
         guard.wrap(_shield_interpreter, None)(self, groups)
         return groups
 

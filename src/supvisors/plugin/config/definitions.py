@@ -1,0 +1,53 @@
+"""Identifies the definition of a group by a digest, which stays equal across reloads and reboots.
+
+A digest covers commands and environments, so it could confirm the guess of a password. Only
+directors and commands of the role `admin` may receive one.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from typing import Final
+
+from supervisor.options import ProcessGroupConfig, ServerOptions
+
+from supvisors.domain.sections import written_values
+from supvisors.plugin.config.rule_sections import sections_of
+
+DIGEST_LENGTH: Final = 16
+
+
+def attach_digests(options: ServerOptions, groups: Iterable[ProcessGroupConfig]) -> None:
+    """Store the result of `digest_of` in groups that have just been parsed.
+
+    It cannot be computed later, because Supervisor replaces `AUTO` with the name of a new log file.
+    """
+    # Supervisor adds these variables to each program only after it has created the groups.
+    shared_environment = _canonical(options.configroot.supervisord.environment)
+
+    for group in groups:
+        rule_options = sorted(written_values(sections_of(group)).items())
+        text = ascii([_canonical(group), shared_environment, rule_options])
+        group.supvisors_digest = hashlib.sha256(text.encode()).hexdigest()[:DIGEST_LENGTH]
+
+
+def digest_of(group: ProcessGroupConfig | None) -> str:
+    """Return the digest of a group's programs and rule options, or '' for an absent group."""
+    return getattr(group, "supvisors_digest", "")
+
+
+def _canonical(value: object) -> object:
+    """Return the content of a configuration object in a form that is equal on every reread."""
+    if isinstance(value, list):
+        return sorted(ascii(_canonical(each)) for each in value)
+    if isinstance(value, dict):
+        return sorted(value.items())
+    if isinstance(value, type) or callable(value):
+        return getattr(value, "__qualname__", type(value).__qualname__)
+    if not hasattr(value, "__dict__"):
+        return value
+
+    # Our own attributes hold file names and line numbers, which a new comment would change.
+    names = [name for name in vars(value) if name != "options" and not name.startswith("supvisors")]
+    return [(name, _canonical(getattr(value, name))) for name in sorted(names)]
