@@ -58,7 +58,7 @@ ALLOWED = {
     "domain.schedule": _allow("", "cronsim", PURE | {"datetime", "zoneinfo"}),
     "text": _allow(),
     "files": _allow(),
-    "supervision": _allow("files text domain.patterns domain.runs"),
+    "supervision": _allow("files text domain.patterns domain.runs domain.sections"),
     "config": _allow(
         "domain files text supervision", standard=PURE | {"hashlib", "shlex", "urllib"}
     ),

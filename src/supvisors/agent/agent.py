@@ -39,7 +39,7 @@ from supvisors.agent.supervisord.local_actions import LocalActions
 from supvisors.agent.supervisord.maintenance import HostMaintenance
 from supvisors.agent.supervisord.orphan_keeper import OrphanKeeper, OrphanProbeServer
 from supvisors.agent.supervisord.supervisord_watch import SupervisordWatch
-from supvisors.agent.supervisord.tap_frames import CallFrame, HelloFrame
+from supvisors.agent.supervisord.tap_frames import CallFrame, HelloFrame, reports_in
 from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.api.roles import CALLER_NAME
@@ -185,7 +185,7 @@ class Agent:
         self._is_stopping = False
         #: supervisord has sent its last record, and this agent exits as soon as the core allows
         self._is_last_to_stop = False
-        #: It exists only once a local program has health checks.
+        #: It exists only once a local process has health checks.
         self._checks: HealthChecks | None = None
         #: These two exist only after supervisord has died.
         self._orphan_keeper: OrphanKeeper | None = None
@@ -396,16 +396,17 @@ class Agent:
     def _instruct(self, instructions: Instructions) -> None:
         self._link.instruct(instructions)
         self._records.save_instructions(instructions)
-        if self._checks is None and any(each.has_checks for each in instructions.programs):
-            # Imported here, so that a host without checks pays nothing for them.
-            from supvisors.agent.checks.service import HealthChecks
-
-            supervisord = self._orphan_keeper or self._watch
-            host = self._config.settings.local.host
-            self._checks = HealthChecks(self._core, supervisord, host, self._log)
-            self._link.on_trigger = self._checks.trigger
         if self._checks is not None:
-            self._checks.instruct(instructions)
+            self._checks.follow_rules()
+
+    def _start_checks(self) -> None:
+        # Imported here, so that a host without checks pays nothing for them.
+        from supvisors.agent.checks.service import HealthChecks
+
+        supervisord = self._orphan_keeper or self._watch
+        host = self._config.settings.local.host
+        self._checks = HealthChecks(self._core, supervisord, host, self._log)
+        self._link.on_trigger = self._checks.trigger
 
     def _apply_membership(self, changed: RosterChanged | DirectorsChanged) -> None:
         if isinstance(changed, RosterChanged):
@@ -529,6 +530,10 @@ class Agent:
 
     def _on_tap_input(self, input_: ProcessListLoaded | TapRecord) -> None:
         self._is_last_to_stop |= _is_own_stop(input_)
+        if self._checks is None and any(
+            each.run and each.run.health for each in reports_in(input_)
+        ):
+            self._start_checks()
         self.handle(input_)
         if isinstance(input_, ProcessChanged):
             self._watch.observe(input_)
@@ -723,7 +728,13 @@ class Agent:
             self._hello.boot, self._peers.liveness.endpoint(), self._log
         )
         self._orphan_keeper = OrphanKeeper(
-            local, snapshot, self.handle, self._leave, self._log, self._link.instructions
+            local,
+            snapshot,
+            self.handle,
+            self._leave,
+            self._log,
+            self._link.instructions,
+            self._link.loaded_checks,
         )
 
         self._actions.replace_supervisord(self._orphan_keeper)

@@ -265,7 +265,8 @@ class Run:
             plugin has learned of the checks, so NONE never shows that `readiness` has passed.
         health_reason: why it is WAITING, LATE or UNHEALTHY, otherwise ''. It is only displayed.
         execution: identifies the current process within the run. It increases with each spawn of
-            a program that has checks.
+            a program that has checks, and when the checks of a process begin again because its
+            section has changed.
         has_passed: the current process has passed its readiness check.
         health_restarts: how often this host has stopped the program for being UNHEALTHY. The count
             continues from the program's previous run.
@@ -387,7 +388,7 @@ class Instruction:
         self_fence_s: the rule's `self_fence`. Above 0, only the master may start the program.
         has_checks: it has a readiness check, a liveness check or a memory limit.
         readiness: the type and target of its readiness check, such as `tcp localhost:8080`, or ''.
-            The plugin only compares and displays it.
+            The plugin only compares and displays it. See also `with_loaded_checks`.
         awaits_notify: the readiness check is `READY=1` on the notify socket.
         watchdog_s: the interval of its `watchdog` check, or 0.
         counts_failures: the master would start this service or job again, here or elsewhere. After

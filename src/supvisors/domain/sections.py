@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
@@ -27,6 +27,8 @@ PROGRAM_OPTIONS: Final = frozenset(
     "wait_exit".split()
 )
 RULE_OPTIONS: Final = GROUP_OPTIONS | PROGRAM_OPTIONS
+#: The options that act on one host alone. They need no `failover`, and may differ between hosts.
+CHECK_OPTIONS: Final = frozenset({"readiness", "liveness", "memory_limit"})
 #: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
 _LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
 #: The process that `floating_address` adds to its group.
@@ -55,6 +57,34 @@ class Section(NamedTuple):
     def matches(self, name: str) -> bool:
         """Return whether this program's section applies to the process with a name."""
         return bool(re.search(self.process, name)) if self.is_pattern else name == self.process
+
+
+class LoadedChecks(NamedTuple):
+    """The health checks in the section from which a host has loaded a process, without validation.
+
+    They may hold secrets, so they pass only between the plugin and its own agent.
+
+    Attributes:
+        section: it has only `CHECK_OPTIONS`.
+        is_complete: the process has no other checks. Otherwise the cluster's rules supply those
+            that the section lacks, as for an application with XML rules.
+    """
+
+    section: Section = Section("", "", 0, {})
+    is_complete: bool = False
+
+    @property
+    def values(self) -> dict[str, str]:
+        """The value of each option, without its location."""
+        return {option: value for (_, option), value in written_values((self.section,)).items()}
+
+    def decides(self, option: str) -> bool:
+        """Return whether the section, and not the cluster's rules, gives or omits a check."""
+        return self.is_complete or option in self.section.options
+
+
+#: For a process whose checks all come from the cluster's rules.
+NO_LOADED_CHECKS: Final = LoadedChecks()
 
 
 class UnreadOption(NamedTuple):
@@ -110,10 +140,18 @@ def is_schedule(name: str, value: str) -> bool:
     return not may_be_other_word(name) or bool(_LIKE_CRON.match(value.strip()))
 
 
-def written_values(sections: tuple[Section, ...]) -> dict[tuple[str, str], str]:
+def written_values(sections: Iterable[Section]) -> dict[tuple[str, str], str]:
     """Return the values of a group's options by process and option, without their locations."""
     return {
         (section.process, option): " ".join(value.split())
         for section in sections
         for option, (value, _) in section.options.items()
+    }
+
+
+def shared_values(sections: Iterable[Section]) -> dict[tuple[str, str], str]:
+    """Return those of the `written_values` on which all hosts must agree."""
+    values = written_values(sections).items()
+    return {
+        (process, name): value for (process, name), value in values if name not in CHECK_OPTIONS
     }

@@ -83,6 +83,7 @@ class SupervisorActions:
             "tail": self._tail,
             "execution": self._describe_execution,
             "check": self._record_check,
+            "evidence": self._record_evidence,
             "restart_unhealthy": self._restart_unhealthy,
             "restart": self._restart,
             "shutdown": self._shutdown,
@@ -262,6 +263,7 @@ class SupervisorActions:
             raise RPCError(Faults.NOT_RUNNING, namespec)
 
         config = hooks.process.config
+        program = self._tracker.programs.get(namespec)
         sections = self._supervisord.options.supvisors_checks
         facts = {
             "pid": hooks.process.pid,
@@ -273,6 +275,9 @@ class SupervisorActions:
             "commands": {name: check_command(sections, name) for name in commands},
             "notify": "lost" if hooks.is_adopted else "none",
             "is_adopted": hooks.is_adopted,
+            "checks": self._tracker.conditions.checks_of(namespec),
+            "is_on_test": program.is_on_test,
+            "needs_evidence": bool(program.awaited_check),
         }
 
         if commands:
@@ -288,6 +293,9 @@ class SupervisorActions:
     def _record_check(self, namespec: str, execution: object, outcome: str, reason: str) -> None:
         checked = execution_from_json(execution)
         self._tracker.health.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
+
+    def _record_evidence(self, namespec: str, execution: object, awaited: str) -> None:
+        self._tracker.health.record_evidence(namespec, execution_from_json(execution), str(awaited))
 
     def _restart_unhealthy(
         self, namespec: str, execution: object, has_worked: bool = True

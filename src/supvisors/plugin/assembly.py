@@ -215,13 +215,16 @@ class Assembly:
         return [asdict(problem) for problem in (*problems, update) if problem]
 
     def _rule_sections(self) -> dict[str, Any]:
-        """Return the fields `written`, `loaded` and `unread` of a `WarningsFrame`."""
+        """Return the fields of a `WarningsFrame` that describe the rule options."""
         groups = self._supervisord.process_groups
         written = self._supervisord.options.supvisors_sections
+        checks = self._supervisord.options.supvisors_check_sections
         return {
             "written": {name: each for name, each in written.items() if name in groups},
             "loaded": [name for name, group in groups.items() if sections_of(group.config)],
             "unread": self._supervisord.options.supvisors_unread_options,
+            "written_checks": {name: each for name, each in checks.items() if name in groups},
+            "loaded_checks": dict(self.runs.tracker.conditions.loaded_checks),
         }
 
     def _forward_log_reopening(self) -> None:

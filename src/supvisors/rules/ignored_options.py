@@ -61,8 +61,6 @@ def unread_problem(option: UnreadOption) -> ConfigProblem | None:
         return problem(text, "Move it to the [group:…] section")
 
     hint = "Set failover in [group:…], or in the section of a program without a group"
-    if option.name in (*CHECK_ELEMENTS, "memory_limit"):
-        return problem("this check does not run, because its application has no failover", hint)
     return problem("this option has no effect, because its application has no failover", hint)
 
 

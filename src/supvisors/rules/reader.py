@@ -32,6 +32,7 @@ _ROWS: Final = {
     "program": {row.name: row for row in PROGRAM_ELEMENTS},
     "model": {row.name: row for row in PROGRAM_ELEMENTS},
 }
+_CHECKS: Final = {"application": {}, "program": CHECK_ELEMENTS, "model": CHECK_ELEMENTS}
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +73,14 @@ def read(root: Element, addresses: Sequence[str] | None, diagnostics: Diagnostic
         diagnostics: receives the errors.
     """
     return _Reader(addresses or (), addresses is not None, diagnostics).read(root)
+
+
+def read_program(
+    children: Sequence[Element], path: str, diagnostics: Diagnostics
+) -> Mapping[str, Any]:
+    """Return the values of some children of a `<program>` element, by field name."""
+    values, _ = _Reader((), False, diagnostics).read_children(children, path, "program")
+    return values
 
 
 @dataclass
@@ -195,12 +204,20 @@ class _Reader:
         """Parse the child elements of an application, program or model."""
         names = ("name",) if kind == "model" else ("name", "pattern")
         name, path = self._name(element, path, names)
+        self._check(element, path, names, (*_ROWS[kind], *_CHECKS[kind], *other_children))
+        values, lines = self.read_children(element.children, path, kind)
+        is_pattern = "pattern" in element.attributes and _is_valid_pattern(name)
+        return Declaration(name, is_pattern, path, element.line, values, lines)
+
+    def read_children(
+        self, children: Sequence[Element], path: str, kind: str
+    ) -> tuple[dict[str, Any], dict[str, int]]:
+        """Return the `values` and `lines` of a `Declaration`."""
         rows = _ROWS[kind]
-        checks = {} if kind == "application" else CHECK_ELEMENTS
-        self._check(element, path, names, (*rows, *checks, *other_children))
+        checks = _CHECKS[kind]
         values: dict[str, Any] = {}
         lines: dict[str, int] = {}
-        for child in element.children:
+        for child in children:
             row = rows.get(child.tag)
             if row is None and child.tag not in checks:
                 continue
@@ -221,8 +238,7 @@ class _Reader:
                 value = self._addresses(child, own, value)
             if value is not None:
                 values[key] = value
-        is_pattern = "pattern" in element.attributes and _is_valid_pattern(name)
-        return Declaration(name, is_pattern, path, element.line, values, lines)
+        return values, lines
 
     def _addresses(self, element: Element, path: str, words: Sequence[str]) -> Addresses:
         self._check_addresses(element, path, words)

@@ -27,7 +27,7 @@ def application_element(
     own = sections[0]
     children = []
     for section in sections:
-        elements = list(_elements(section, diagnostics))
+        elements = list(option_elements(section, diagnostics))
         if section is own:
             children += [e for e in elements if e.tag in _OF_APPLICATION or not own.process]
             elements = [each for each in elements if each not in children]
@@ -44,7 +44,8 @@ def application_element(
     return Element("application", line, {"name": name}, "", tuple(children))
 
 
-def _elements(section: Section, diagnostics: Diagnostics) -> Iterator[Element]:
+def option_elements(section: Section, diagnostics: Diagnostics) -> Iterator[Element]:
+    """Yield the element that each option of a section stands for."""
     for option, (value, number) in section.options.items():
         line = OptionLine.in_file(section.file, number)
         if option not in CHECK_ELEMENTS:

@@ -92,6 +92,43 @@ def test_rules_are_reverted_and_do_not_judge_the_old_release(
     assert set(starts(tmp_path, "web")[3:]) == {"alpha"}
 
 
+def test_a_changed_check_is_tested_against_the_running_process(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    write(hosts, program("web", "readiness = tcp=1 within=1"))
+    assert_mentions(update(hosts, 1), "web:web fails a new check", "within 1 s", "reverted")
+
+    # Each host has its own check, and the first attempt does not wait for the period.
+    ping = "[supvisors_check:NAME]\ncommand = true\nallow_root = true\n"
+    for name in hosts.names:
+        text = program("web", "liveness = exec=NAME period=3600") + ping
+        write(hosts, text.replace("NAME", name), name)
+    update(hosts)
+    assert len(starts(tmp_path, "web")) == 1
+    for code in ("rule_options_not_applied", "checks_not_applied"):
+        wait_for(lambda code=code: not hosts.warnings_with("alpha", code))  # type: ignore[misc]
+
+    write(hosts, program("web", "liveness = tcp=none"), "gamma")
+    assert_mentions(update(hosts, 1), "gamma", "supervisord.conf:", "'none'")
+
+
+def test_a_check_needs_no_failover_and_an_invalid_one_blocks_nothing(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    hangs = program("proxy", "liveness = tcp=1 period=1 within=1 failures=1")
+    text = program("web") + program("mail", "readiness = 25")
+    write(hosts, text + hangs.replace("failover = spread", ""), "alpha")
+    alpha = hosts.by_name["alpha"]
+    alpha.ctl("update")
+
+    wait_for(lambda: starts(tmp_path, "proxy")[:2] == ["alpha", "alpha"], hosts.logs)
+    assert not alpha.rpc().supvisors.get_application_rules("proxy")["managed"]
+    invalid = wait_for(lambda: hosts.warnings_with("beta", "check_invalid"), hosts.logs)
+    assert_mentions(invalid[0], "supervisord.conf:", "readiness = tcp=8080")
+    wait_for(lambda: starts(tmp_path, "mail"), hosts.logs)
+    alpha.rpc().supvisors.restart_process("CONFIG", "mail:mail", "", True)
+
+
 def test_a_job_does_not_run_while_it_is_removed(hosts: LiveCluster, tmp_path: Path) -> None:
     def shop(*names: str, job: str = "schedule = 0 0 29 2 *") -> str:
         sections = "".join(program(name, job * (name == "report")) for name in names)

@@ -7,15 +7,18 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.health_checks import section_check_errors
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.config import ConfigError
 from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.domain.runs import ProgramKind, StartMode
 from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS
+from supvisors.plugin.config.rule_sections import checks_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.ignored_options import ignored_options
+from supvisors.rules.section_checks import with_section_checks
 from supvisors.rules.summary import describe_moves
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS, ElementRow
 from tests.support.live.harness import BASE
@@ -137,11 +140,11 @@ def test_the_preview_describes_an_application_of_jobs(tmp_path: Path) -> None:
 
 
 def test_ignored_options_cause_warnings(tmp_path: Path) -> None:
-    text = shop(web="readiness = tcp=80\nstartsecs = 1\nredirect_stderr = 1\nstartretries = 1")
+    text = shop(web="requires = store\nstartsecs = 1\nredirect_stderr = 1\nstartretries = 1")
     assert not list(ignored_option_warnings(read(tmp_path, text)))
     typo, ignored = ignored_option_warnings(read(tmp_path, text.replace("failover", "failovr")))
     assert_mentions(typo, "shop.conf:3", "failovr", "meant failover")
-    assert_mentions(ignored, "shop.conf:7", "readiness", "no failover")
+    assert_mentions(ignored, "shop.conf:7", "requires", "no failover")
 
 
 def ignored(directory: Path, text: str) -> list[str]:
@@ -166,7 +169,7 @@ def ignored(directory: Path, text: str) -> list[str]:
         (shop("readiness = tcp=80"), ("shop.conf:4", "[program:")),
         (shop(web="timezone = UTC"), ("shop.conf:7", "no schedule")),
         (shop(web="wait_exit = true\nliveness = tcp=80"), ("shop.conf:8", "Remove liveness")),
-        ("[program:web]\ncommand = true\nmemory_limit = 1GB", ("shop.conf:3", "no failover")),
+        ("[program:web]\ncommand = true\nloading = 10", ("shop.conf:3", "no failover")),
     ],
 )
 def test_an_ignored_option_has_its_line_and_fix(
@@ -174,6 +177,48 @@ def test_an_ignored_option_has_its_line_and_fix(
 ) -> None:
     (problem,) = ignored(tmp_path, text)
     assert_mentions(problem, *facts)
+
+
+def test_checks_need_no_failover(tmp_path: Path) -> None:
+    text = "[program:web]\ncommand = true\nmemory_limit = 1GB\nliveness = tcp=80\n"
+    assert ignored(tmp_path, text) == []
+    assert not read(tmp_path, text).rule_sections
+    assert not list(section_check_errors(read(tmp_path, text)))
+
+
+@pytest.mark.parametrize(
+    ("option", "fact"),
+    [
+        ("memory_limit = much", "MB or GB"),
+        ("liveness = tcp=80 perod=2", "meant period"),
+        ("liveness = http=localhost/?token=secret", "not an http"),
+        ("readiness = exec=ping", "[supvisors_check:ping]"),
+    ],
+)
+def test_an_invalid_check_without_failover_has_its_line(
+    option: str, fact: str, tmp_path: Path
+) -> None:
+    (error,) = section_check_errors(read(tmp_path, f"[program:web]\ncommand = true\n{option}"))
+    assert_mentions(error, "shop.conf:3", fact)
+    assert "secret" not in str(error)
+
+
+@pytest.mark.parametrize(
+    ("text", "keeps_liveness"),
+    [
+        (shop(web="readiness = tcp=81"), False),
+        (shop(web="readiness = tcp=81\nreference = small"), True),
+        (shop(web="readiness = tcp=81").replace("failover = spread", ""), True),
+    ],
+)
+def test_only_xml_rules_add_checks_to_those_of_a_section(
+    text: str, keeps_liveness: bool, tmp_path: Path
+) -> None:
+    stored = from_xml(web='<readiness tcp="80"/><liveness tcp="80"/>').process("shop", "web")
+    rule = with_section_checks(stored, checks_of(read(tmp_path, text).configs["shop:web"]))
+    assert rule.readiness is not None
+    assert rule.readiness.target == "localhost:81"
+    assert (rule.liveness is not None) is keeps_liveness
 
 
 def test_the_options_of_other_plugins_are_allowed(tmp_path: Path) -> None:

@@ -3,6 +3,8 @@
 The plugin holds the process's health. A monitor compares each result with the health in the last
 report, and sends only a difference. It therefore needs no saved state after an agent restart.
 
+The checks are those of the section that supervisord has loaded, or else of the cluster's rules.
+
 Programs share no limit on concurrent attempts, because hanging checks could use up any such limit.
 The load is still bounded: a process has one attempt at a time for each check, a program has
 `ATTEMPTS_MAX`, and no attempt takes the descriptors that the agent needs for its other work.
@@ -19,6 +21,7 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Any, Final, Literal
 
 import msgspec
@@ -46,7 +49,9 @@ from supvisors.daemon.tasks import in_thread, start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, describe_check
+from supvisors.domain.sections import NO_LOADED_CHECKS, LoadedChecks
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
+from supvisors.rules.section_checks import with_section_checks
 from supvisors.supervision.fence_guard import now_s
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
 
@@ -55,6 +60,8 @@ ATTEMPTS_MAX: Final = 8
 MEMORY_PERIOD_S: Final = 5
 MEMORY_FAILURES: Final = 2
 WATCHDOG_GRACE_S: Final = 0.5
+#: The longest period of a liveness check whose first result a deployment may be waiting for.
+FIRST_PERIOD_S: Final = 5
 #: The delay before a request that supervisord could not serve is repeated.
 RETRY_S: Final = 1.0
 LOG_PIECE_BYTES: Final = 64 * 1024
@@ -80,6 +87,8 @@ _NO_SPARE_FILES: Final = (
     "the agent is close to its limit on open files",
     "raise minfds in [supervisord], and restart supervisord",
 )
+
+_checks_of: Final = attrgetter("readiness", "liveness", "memory_limit_bytes")
 
 
 class _RootNotAllowedError(AttemptError):
@@ -109,6 +118,9 @@ class ExecutionFacts(msgspec.Struct):
     invalid: str = ""
     is_ready: bool = False
     is_triggered: bool = False
+    checks: LoadedChecks = NO_LOADED_CHECKS
+    is_on_test: bool = False
+    needs_evidence: bool = False
 
 
 @dataclass(slots=True)
@@ -137,23 +149,26 @@ class Monitor:
     """Runs the checks of one process, each in its own task.
 
     Attributes:
+        rule: the cluster's rule, with the loaded checks as soon as the plugin has sent them.
         run: the last report. Change it with `update`.
         warnings: by element of the rules, why its last attempt could not be made.
     """
 
     _facts: ExecutionFacts  # set by `_begin`, before any other task starts
+    _counts: FailureCounts  # likewise
 
     def __init__(self, host: Host, namespec: str, rule: ProcessRule, run: Run) -> None:
         self.rule = rule
+        self._cluster_rule = rule
         self.run = run
         self.warnings: dict[str, Notice] = {}
         self._host = host
         self._namespec = namespec
 
-        limits = {"memory_limit": MEMORY_FAILURES} if rule.memory_limit_bytes else {}
-        if (liveness := rule.liveness) is not None:
-            limits["liveness"] = 1 if liveness.kind is CheckKind.WATCHDOG else liveness.failures
-        self._counts = FailureCounts(limits)
+        self._loaded = NO_LOADED_CHECKS
+        #: The checks that have yet to pass for the first time, if the plugin needs that evidence.
+        self._awaited: list[str] = []
+        self._has_new_evidence = asyncio.Event()
 
         self._has_facts = False
         self._is_triggered = asyncio.Event()
@@ -168,6 +183,13 @@ class Monitor:
 
         self._tasks = {"begin": start_task(self._begin())}
 
+    def is_valid_under(self, rule: ProcessRule) -> bool:
+        """Return whether a new rule of the cluster leaves the checks of this process unchanged."""
+        if _checks_of(rule) == _checks_of(self._cluster_rule):
+            return True
+        checks = _checks_of(with_section_checks(rule, self._loaded))
+        return self._has_facts and checks == _checks_of(self.rule)
+
     def update(self, run: Run) -> None:
         """Start and cancel tasks so that they match the health in a new report."""
         self.run = run
@@ -176,6 +198,8 @@ class Monitor:
         rule = self.rule
         is_waiting = rule.readiness is not None and not run.has_passed
         self._is_late &= is_waiting
+        is_invalid = rule.readiness is None and "readiness" in self._loaded.section.options
+        self._set_task("invalid", self._skip_readiness, is_needed=is_invalid and not run.has_passed)
         is_watched = run.health is not HealthState.WAITING
         self._set_task("readiness", self._check_readiness, is_needed=is_waiting)
         self._set_task("within", self._enforce_deadline, is_needed=is_waiting)
@@ -202,8 +226,24 @@ class Monitor:
             self.warnings.pop(name, None)
 
     async def _begin(self) -> None:
-        while not await self._refresh_facts():
-            await asyncio.sleep(RETRY_S)
+        await self._await_facts()
+        self._loaded = self._facts.checks
+        self.rule = with_section_checks(self.rule, self._loaded)
+        if _commands_of(self.rule) != _commands_of(self._cluster_rule):
+            await self._await_facts()
+
+        limits = {}
+        if (liveness := self.rule.liveness) is not None:
+            limits["liveness"] = 1 if liveness.kind is CheckKind.WATCHDOG else liveness.failures
+        if self.rule.memory_limit_bytes:
+            limits["memory_limit"] = MEMORY_FAILURES
+        self._counts = FailureCounts(limits)
+
+        if self._facts.needs_evidence:
+            self._awaited = list(limits)
+            self._begin_readiness_test()
+            self._tasks["evidence"] = start_task(self._report_evidence())
+
         self._has_facts = True
         self._log_positions = {name: (*start, "") for name, start in self._facts.logs.items()}
         self.update(self.run)
@@ -218,10 +258,13 @@ class Monitor:
             except TapError:
                 await asyncio.sleep(RETRY_S)
 
+    async def _await_facts(self) -> None:
+        while not await self._refresh_facts():
+            await asyncio.sleep(RETRY_S)
+
     async def _refresh_facts(self) -> bool:
         """Fetch the facts; return False if the process has exited or supervisord has died."""
-        checks = filter(None, (self.rule.readiness, self.rule.liveness))
-        commands = [check.target for check in checks if check.kind is CheckKind.EXEC]
+        commands = _commands_of(self.rule)
         done = await self._request("execution", execution=self.run.execution_id, commands=commands)
 
         if not done.fault:
@@ -254,6 +297,51 @@ class Monitor:
             self._host.log.write("warn", "a health check failed", facts)
         await self._request("check", execution=execution, outcome=outcome, reason=reason)
 
+    # --- evidence --------------------------------------------------------------------------
+
+    async def _report_evidence(self) -> None:
+        """Report which check has yet to pass for the first time, until all have passed."""
+        while True:
+            self._has_new_evidence.clear()
+            awaited = next(iter(self._awaited), "")
+            await self._request("evidence", execution=self.run.execution_id, awaited=awaited)
+            if not awaited:
+                return
+            await self._has_new_evidence.wait()
+
+    def _stop_awaiting(self, element: str) -> None:
+        """Record that a check has passed, or that it cannot be attempted, which is a warning."""
+        if element in self._awaited:
+            self._awaited.remove(element)
+            self._has_new_evidence.set()
+
+    def _begin_readiness_test(self) -> None:
+        """Repeat the readiness check of a process that is ready, if its checks are on test."""
+        check = self.rule.readiness
+        if check is None or not (self._facts.is_on_test and self.run.has_passed):
+            return
+
+        # A process writes its text or sends READY=1 only when it starts.
+        if check.kind not in (CheckKind.LOG, CheckKind.NOTIFY):
+            self._awaited.insert(0, "readiness")
+            self._tasks["test"] = start_task(self._test_readiness(check))
+
+    async def _test_readiness(self, check: Check) -> None:
+        deadline_s = now_s() + check.within_s
+        while True:
+            failure, hint = await self._attempt_readiness(check)
+            if not failure:
+                self._stop_awaiting("readiness")
+                return
+
+            if now_s() >= deadline_s:
+                result = f"has not passed within {check.within_s} s: {failure}"
+                await self._report(
+                    CheckOutcome.LATE, self._reason("readiness", check, result, hint)
+                )
+                return
+            await asyncio.sleep(min(check.period_s, deadline_s - now_s()))
+
     # --- readiness -------------------------------------------------------------------------
 
     async def _check_readiness(self) -> None:
@@ -261,17 +349,7 @@ class Monitor:
         assert check is not None
         while True:
             began_s = now_s()
-            hint = ""
-            try:
-                failure = await self._attempt("readiness", check)
-            except _RootNotAllowedError:
-                # The process must not be held down. The new key keeps the warning after this task.
-                self.warnings["skipped"] = self.warnings.pop("readiness")
-                failure = ""
-            except AttemptError as error:
-                failure = error.notice.title
-                hint = error.notice.hint
-
+            failure, hint = await self._attempt_readiness(check)
             if not failure:
                 await self._report(CheckOutcome.PASSED)
                 return
@@ -280,6 +358,21 @@ class Monitor:
             self._readiness_tried_s = began_s
             await self._report_not_ready(check)
             await asyncio.sleep(began_s + check.period_s - now_s())
+
+    async def _attempt_readiness(self, check: Check) -> tuple[str, str]:
+        """Return why an attempt failed, or '' if it succeeded, and a hint."""
+        try:
+            return await self._attempt("readiness", check), ""
+        except _RootNotAllowedError:
+            # The process must not be held down. The new key keeps the warning after this task.
+            self.warnings["skipped"] = self.warnings.pop("readiness")
+            return "", ""
+        except AttemptError as error:
+            return error.notice.title, error.notice.hint
+
+    async def _skip_readiness(self) -> None:
+        """Count an invalid check as passed. `SectionWatch` warns about it."""
+        await self._report(CheckOutcome.PASSED)
 
     async def _enforce_deadline(self) -> None:
         check = self.rule.readiness
@@ -320,11 +413,19 @@ class Monitor:
         while check.kind is CheckKind.WATCHDOG:
             await self._check_watchdog(check)
             self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
+            self._stop_awaiting("liveness")
             if self._facts.notify != "open":
                 return
             await asyncio.sleep(RETRY_S)  # supervisord, which receives the pings, may resume
 
-        delay_s = first_delay_s(self._namespec, check.period_s)
+        await self._repeat_liveness(check)
+
+    async def _repeat_liveness(self, check: Check) -> None:
+        first_period_s = check.period_s
+        if "liveness" in self._awaited:
+            first_period_s = min(check.period_s, FIRST_PERIOD_S)
+
+        delay_s = first_delay_s(self._namespec, first_period_s)
         while True:
             await asyncio.sleep(aligned_delay_s(now_s(), delay_s))
             delay_s = check.period_s
@@ -334,6 +435,7 @@ class Monitor:
                 failure = await self._attempt("liveness", check)
             except AttemptError:
                 self._counts.skip("liveness")
+                self._stop_awaiting("liveness")
                 continue
 
             if failure:
@@ -343,6 +445,8 @@ class Monitor:
 
             if failure and began_s < self._allowance_end_s(check):
                 self._counts.skip("liveness")
+                if "liveness" in self._awaited:  # the process is still starting
+                    delay_s = min(delay_s, first_period_s)
             else:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
                 await self._count("liveness", reason, began_s)
@@ -390,6 +494,8 @@ class Monitor:
             has_failed = facts.is_triggered or began_s > due_s
             # The first ping ends the allowance, but does not wake this task.
             delay_s = RETRY_S if has_failed else min(due_s - now_s(), allowed_s)
+            if "liveness" in self._awaited:
+                delay_s = min(delay_s, FIRST_PERIOD_S)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(delay_s):
                     await asyncio.sleep(GRID_S)  # this limits the cost of a flood of messages
@@ -406,6 +512,7 @@ class Monitor:
             except AttemptError as error:
                 self._set_warning("memory_limit", error)
                 self._counts.skip("memory_limit")
+                self._stop_awaiting("memory_limit")
             else:
                 self._set_warning("memory_limit", None)
                 await self._count("memory_limit", failure and f"memory_limit {failure}", began_s)
@@ -421,8 +528,11 @@ class Monitor:
             )
         else:
             outcome = self._counts.succeed(element)
+            self._stop_awaiting(element)
         is_unhealthy = self.run.health is HealthState.UNHEALTHY
-        if outcome is (CheckOutcome.RECOVERED if is_unhealthy else CheckOutcome.FAILED):
+        is_news = outcome is (CheckOutcome.RECOVERED if is_unhealthy else CheckOutcome.FAILED)
+        has_failed_test = outcome is CheckOutcome.FAILED and self._facts.is_on_test
+        if outcome is not None and (is_news or has_failed_test):
             await self._report(outcome, reason)
 
     async def _restart(self) -> None:
@@ -613,3 +723,9 @@ class Monitor:
         if warning != self.warnings.get(key):
             self.warnings[key] = warning
             self._host.log.write("warn", "a health check cannot run", [("why", warning)])
+
+
+def _commands_of(rule: ProcessRule) -> list[str]:
+    """Return the names of the `[supvisors_check:NAME]` sections that a rule's checks run."""
+    checks = filter(None, (rule.readiness, rule.liveness))
+    return [check.target for check in checks if check.kind is CheckKind.EXEC]

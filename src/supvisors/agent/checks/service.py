@@ -5,31 +5,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from itertools import islice
-from operator import attrgetter
 from typing import Final
 
 from supvisors.agent.checks.monitor import Host, Monitor
 from supvisors.agent.checks.schedule import OBSERVE_PERIOD_S
 from supvisors.agent.supervisord.local_actions import Supervisord
+from supvisors.agent.supervisord.tap_frames import reports_in
 from supvisors.core import Core
-from supvisors.core.protocol.inputs import (
-    GroupRemoved,
-    GroupsReset,
-    Input,
-    LocalTick,
-    ProcessChanged,
-    ProcessListLoaded,
-    ReportsChanged,
-)
+from supvisors.core.protocol.inputs import GroupsReset, Input, ProcessListLoaded
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import Instructions
 from supvisors.supervision.fence_guard import now_s
 
 #: Further warnings are only logged, because warnings are part of every heartbeat.
 WARNINGS_MAX: Final = 5
-
-_checks_of: Final = attrgetter("readiness", "liveness", "memory_limit_bytes")
 
 
 class HealthChecks:
@@ -43,25 +32,19 @@ class HealthChecks:
         self._core = core
         name = f"[{host}]" if ":" in host else host
         self._host = Host(name, supervisord, core.has_unmet_requires, log)
-        self._checked: set[str] = set()
         self._monitors: dict[str, Monitor] = {}
         self._timer: asyncio.TimerHandle | None = None
 
-    def instruct(self, instructions: Instructions) -> None:
-        """Follow a change of the rules or of the programs, after it was sent to the plugin."""
-        self._checked = {each.namespec for each in instructions.programs if each.has_checks}
-        self._update({*self._checked, *self._monitors})
+    def follow_rules(self) -> None:
+        """Follow a change of the cluster's rules, after it was sent to the plugin."""
+        self._update(list(self._monitors))
 
     def observe(self, input_: Input) -> None:
         """Follow the reports in an input that the core has just handled."""
-        if isinstance(input_, ProcessChanged):
-            self._update([input_.report.namespec] if input_.report else ())
-        elif isinstance(input_, ReportsChanged | GroupRemoved):
-            self._update(report.namespec for report in input_.reports)
-        elif isinstance(input_, LocalTick):
-            self._update(report.namespec for report in input_.ended)
-        elif isinstance(input_, ProcessListLoaded | GroupsReset):
-            self._update(self._checked)
+        if reports := reports_in(input_):
+            self._update(report.namespec for report in reports)
+        if isinstance(input_, ProcessListLoaded | GroupsReset):
+            self._update(list(self._monitors))
 
     def trigger(self, namespec: str) -> None:
         """Evaluate the watchdog of a process that has sent more than a ping."""
@@ -79,7 +62,8 @@ class HealthChecks:
 
     def close(self) -> None:
         """End all checks."""
-        self.instruct(Instructions())
+        while self._monitors:
+            self._monitors.popitem()[1].close()
 
     def _update(self, namespecs: Iterable[str]) -> None:
         for namespec in namespecs:
@@ -88,7 +72,7 @@ class HealthChecks:
             self._detect_pauses()
 
     def _update_monitor(self, namespec: str) -> None:
-        run = self._core.local_run(namespec) if namespec in self._checked else None
+        run = self._core.local_run(namespec)
         monitor = self._monitors.pop(namespec, None)
 
         if run is not None and run.health:
@@ -97,7 +81,7 @@ class HealthChecks:
             if (
                 monitor is not None
                 and monitor.run.execution_id == run.execution_id
-                and _checks_of(monitor.rule) == _checks_of(rule)
+                and monitor.is_valid_under(rule)
             ):
                 self._monitors[namespec] = monitor
                 monitor.update(run)

@@ -18,7 +18,7 @@ from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
 from supvisors.agent.stored_rules.section_rules import (
     StoredSections,
     reject_unknown_entries,
-    without_unknown_entries,
+    sections_to_adopt,
 )
 from supvisors.config import ConfigError, Settings
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
@@ -182,7 +182,7 @@ class RulesSource:
         }
         known = {*elsewhere, *processes, *self._active().applications}
         if step == "adopt":
-            written = without_unknown_entries(written, known)
+            written = sections_to_adopt(written, known)
         elif step != "revert":
             reject_unknown_entries(written, known)
 

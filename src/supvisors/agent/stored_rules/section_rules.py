@@ -23,12 +23,13 @@ from supvisors.agent.supervisord.tap_frames import WarningsFrame
 from supvisors.api.roles import Role
 from supvisors.config import ConfigProblem
 from supvisors.domain.notice import Notice, as_hint
-from supvisors.domain.sections import GroupSections, Section, written_values
+from supvisors.domain.sections import GroupSections, Section, shared_values, written_values
 from supvisors.rules.ignored_options import (
     ignored_options,
     unknown_requirements,
     without_unknown_requirements,
 )
+from supvisors.rules.section_checks import check_errors, without_invalid_checks
 from supvisors.rules.table import BYTES_MAX
 
 #: The pause before a failed adoption is repeated. A host that the rules name may join, for example.
@@ -89,7 +90,7 @@ class StoredSections(msgspec.Struct, frozen=True):
             return StoredSections(
                 {**self.groups, **self.previous}, {}, self._retired(self.previous)
             )
-        written = _agreed(hosts)
+        written = _agreed(hosts, self.groups)
         if step == "adopt":
             return StoredSections({**written, **self.groups}, self.previous, self.retired)
         undefined = dict.fromkeys(self.groups if has_all_directors else (), ())
@@ -117,14 +118,18 @@ def _as_retired(section: Section) -> Section | None:
     return None if is_automatic else section._replace(options=options)
 
 
-def _agreed(hosts: Mapping[str, GroupSections]) -> GroupSections:
-    """Return the sections of each group, with a host in each file name."""
+def _agreed(hosts: Mapping[str, GroupSections], stored: GroupSections) -> GroupSections:
+    """Return the sections of each group, with a host in each file name.
+
+    Health checks may differ. The stored ones serve only hosts without their own, and stay as they
+    are while any director has them.
+    """
     found: dict[str, tuple[str, tuple[Section, ...]]] = {}
     for host, groups in hosts.items():
         for name, sections in groups.items():
             located = tuple(each._replace(file=f"{host}:{each.file}") for each in sections)
             first_host, first = found.setdefault(name, (host, located))
-            if difference := written_values(first).items() ^ written_values(located).items():
+            if difference := shared_values(first).items() ^ shared_values(located).items():
                 (process, option), _ = min(difference)
                 one = _location(first, process, option) or f"{first_host}, where it is not in use,"
                 other = _location(located, process, option) or f"{host}, where it is not in use"
@@ -133,6 +138,10 @@ def _agreed(hosts: Mapping[str, GroupSections]) -> GroupSections:
                     f"the rules were not changed, because the option {option} of {name} differs "
                     f"between {one} and {other}. Hint: copy the same file to both hosts",
                 )
+
+            in_use = written_values(stored.get(name, ()))
+            if written_values(located) == in_use != written_values(first):
+                found[name] = host, located
     return {name: sections for name, (_, sections) in found.items()}
 
 
@@ -156,13 +165,18 @@ def reject_unknown_entries(hosts: Mapping[str, GroupSections], elsewhere: Set[st
                 raise CommandRejectedError("INCORRECT_PARAMETERS", text)
 
 
-def without_unknown_entries(
+def sections_to_adopt(
     hosts: Mapping[str, GroupSections], elsewhere: Set[str]
 ) -> dict[str, GroupSections]:
-    """Return the sections to adopt. After a boot, `requires = :reddis` must not block a service."""
+    """Return the sections to adopt.
+
+    After a boot, neither `requires = :reddis` nor an invalid check must block a service.
+    """
     return {
         host: {
-            name: without_unknown_requirements(name, sections, elsewhere.__contains__)
+            name: without_unknown_requirements(
+                name, tuple(map(without_invalid_checks, sections)), elsewhere.__contains__
+            )
             for name, sections in groups.items()
         }
         for host, groups in hosts.items()
@@ -181,8 +195,8 @@ class SectionWatch:
         self, host: str, run: Callable[[Invocation], None], exists: Callable[[str], bool]
     ) -> None:
         self._exists = exists
-        #: The plugin's last report, and the ignored options in it.
-        self._ignored: tuple[WarningsFrame | None, list[ConfigProblem]] = None, []
+        #: The plugin's last report, and the warnings that depend only on it.
+        self._local: tuple[WarningsFrame | None, list[Notice]] = None, []
         self._host = host
         self._run = run
         self._is_waiting = False
@@ -216,12 +230,20 @@ class SectionWatch:
         self, report: WarningsFrame, stored: StoredSections, *, is_director: bool
     ) -> Iterator[Notice]:
         """Yield warnings about the options in this host's files that are not in use."""
-        if report is not self._ignored[0]:
-            problems = ignored_options(report.unread, report.written)
-            self._ignored = report, list(itertools.islice(problems, WARNINGS_MAX))
-        yield from map(_ignored_notice, self._ignored[1])
+        if report is not self._local[0]:
+            ignored = map(_ignored_notice, ignored_options(report.unread, report.written))
+            found = itertools.chain(ignored, _check_notices(report))
+            self._local = report, list(itertools.islice(found, WARNINGS_MAX))
+        yield from self._local[1]
 
-        for name, sections in list(stored.differing(report.written).items())[:WARNINGS_MAX]:
+        # Under the plugin of 3.0.0b1, the checks in use are those of the cluster's rules.
+        values_of = written_values if report.loaded_checks is None else shared_values
+        differing = [
+            (name, sections)
+            for name, sections in report.written.items()
+            if values_of(sections) != values_of(stored.groups.get(name, ()))
+        ]
+        for name, sections in differing[:WARNINGS_MAX]:
             _, error = self._attempts.get(name, (0, ""))
             if name in self._new and not error:
                 continue  # it is being adopted
@@ -238,6 +260,27 @@ class SectionWatch:
                 continue
 
             yield _not_applied_notice(name, sections, stored, is_director=is_director)
+
+
+def _check_notices(report: WarningsFrame) -> Iterator[Notice]:
+    """Yield warnings about loaded checks that are invalid, or that differ from the files."""
+    for group, written in report.written_checks.items():
+        by_process = (report.loaded_checks or {}).get(group, {})
+        loaded = {each.section.header: each.section for each in by_process.values()}.values()
+
+        for error in check_errors(loaded):
+            title = f"an invalid check of {group} does not run: {error.title}"
+            hint = f"{as_hint(error.hint)}, and run 'supvisors cluster update'"
+            yield Notice("check_invalid", title, hint, f"{error.file}:{error.line}")
+
+        if written_values(written) != written_values(loaded):
+            file = next(each.file for each in (*written, *loaded) if each.options)
+            yield Notice(
+                "checks_not_applied",
+                f"the health checks for {group} in {file} differ from those in use",
+                "run 'supvisors cluster update', or replace the file if it is outdated",
+                group,
+            )
 
 
 def _ignored_notice(problem: ConfigProblem) -> Notice:

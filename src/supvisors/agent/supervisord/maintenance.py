@@ -14,6 +14,7 @@ import os
 import re
 import sys
 from collections.abc import Awaitable, Callable
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,6 +27,7 @@ from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
 from supvisors.rules.ignored_options import ignored_options
+from supvisors.rules.section_checks import check_errors
 
 #: This must be shorter than the caller's timeout.
 _CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
@@ -76,7 +78,10 @@ class HostMaintenance:
         read = json.loads(done.result)
         written = msgspec.json.decode(read["rules"], type=GroupSections)
         unread = msgspec.convert(read.get("unread", ()), list[UnreadOption])
-        if problems := list(ignored_options(unread, written)):
+        # The plugin of 3.0.0b1 reads only the checks of groups with `failover`.
+        checks = msgspec.convert(read.get("checks", written), GroupSections)
+        problems = [*check_errors(chain(*checks.values())), *ignored_options(unread, written)]
+        if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
         return _result(self._reread_result(read, written))
 

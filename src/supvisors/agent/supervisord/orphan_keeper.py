@@ -12,7 +12,7 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
@@ -32,6 +32,7 @@ from supvisors.domain.model import (
     namespec,
 )
 from supvisors.domain.runs import BY_SELF_FENCE, Instructions, ProcessCause
+from supvisors.domain.sections import LoadedChecks
 from supvisors.supervision.liveness_probe import ProbeEndpoint, ProbePort
 from supvisors.supervision.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.supervision.process_group import ProcessGroup
@@ -123,6 +124,7 @@ class OrphanKeeper:
             supervisord has taken over.
         instructions: the settings for each program that were last sent to the plugin, including
             whether the program is managed.
+        loaded_checks: the checks of supervisord's own sections, by group and process name.
     """
 
     def __init__(
@@ -133,6 +135,7 @@ class OrphanKeeper:
         on_finished: Callable[[bool], None],
         log: Log,
         instructions: Instructions | None = None,
+        loaded_checks: Mapping[str, Mapping[str, LoadedChecks]] = {},
     ) -> None:
         self._address = address
         self._boot = snapshot.tap_boot
@@ -142,6 +145,8 @@ class OrphanKeeper:
 
         self._runs = RunTracker(snapshot.tap_boot, time.time_ns)
         self._runs.instruct(instructions or Instructions())
+        for group, checks in loaded_checks.items():
+            self._runs.load_checks(group, checks)
         self._runs.restore(snapshot.reports)
         if snapshot.leaving is not None:
             self._runs.leave(snapshot.leaving)

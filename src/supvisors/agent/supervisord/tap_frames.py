@@ -6,7 +6,7 @@ the core start from that earlier state, and handle the records that it has misse
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 import msgspec
@@ -17,6 +17,8 @@ from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
+    Input,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     ReportsChanged,
@@ -33,7 +35,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport, StartMode
-from supvisors.domain.sections import GroupSections, UnreadOption
+from supvisors.domain.sections import GroupSections, LoadedChecks, UnreadOption
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 4
@@ -229,12 +231,17 @@ class WarningsFrame(msgspec.Struct, tag="warnings"):
         written: the options of supervisord's groups, as of its last reading of the files.
         loaded: the groups that had `failover` when they were loaded.
         unread: the options of that reading which look like rules, but are not in `written`.
+        written_checks: the health checks of that reading, with or without `failover`.
+        loaded_checks: the checks that apply, by group and process name. It is None under the
+            plugin of 3.0.0b1, which has only those of the cluster's rules.
     """
 
     warnings: tuple[Notice, ...]
     written: GroupSections = {}
     loaded: tuple[str, ...] = ()
     unread: tuple[UnreadOption, ...] = ()
+    written_checks: GroupSections = {}
+    loaded_checks: Mapping[str, Mapping[str, LoadedChecks]] | None = None
 
     @property
     def loaded_sections(self) -> GroupSections:
@@ -309,6 +316,17 @@ def record_input(address: str, boot: str, record: Record) -> TapRecord:
             return GroupsReset(address, boot, record.seq, _infos(record.processes), record.reports)
         case StoppingFrame():
             return SupervisordLeaving(address, boot, record.seq, record.mode)
+
+
+def reports_in(input_: Input) -> tuple[ProgramReport, ...]:
+    """Return the reports on runs that an input carries."""
+    if isinstance(input_, ProcessChanged):
+        return (input_.report,) if input_.report else ()
+    if isinstance(input_, ReportsChanged | GroupRemoved | ProcessListLoaded | GroupsReset):
+        return input_.reports
+    if isinstance(input_, LocalTick):
+        return input_.ended
+    return ()
 
 
 def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[ProcessInfo]:

@@ -14,7 +14,7 @@ import sys
 import termios
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Protocol
 
@@ -39,6 +39,7 @@ from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
 from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.runs import Instructions, ProcessCause, RunCommand
+from supvisors.domain.sections import LoadedChecks
 from supvisors.supervision.run_directory import locate
 
 RECONNECT_DELAY_S = 0.05
@@ -103,11 +104,12 @@ class TapLink:
 
     Attributes:
         warnings: the plugin's current warnings, for `status`.
+        loaded_checks: the last `WarningsFrame.loaded_checks`, even after supervisord has died.
         on_trigger: receives the namespec of each process whose watchdog must be evaluated now.
         responded_ns: a time on CLOCK_BOOTTIME after which supervisord has still read a command.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only assigns attributes
         self,
         path: str,
         position: TapPosition,
@@ -117,6 +119,7 @@ class TapLink:
         is_exiting: Callable[[], bool] = lambda: False,
     ) -> None:
         self.status = WarningsFrame(())
+        self.loaded_checks: Mapping[str, Mapping[str, LoadedChecks]] = {}
         self.on_trigger: Callable[[str], None] = lambda _namespec: None
         self.responded_ns = 0
         self._silent_heartbeats = 0
@@ -372,6 +375,7 @@ class TapLink:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
             self.status = command
+            self.loaded_checks = command.loaded_checks or {}
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
         elif isinstance(command, TriggerFrame):

@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.cli.setup.failover import FailoverGap, failover_gaps
 from supvisors.cli.setup.floating_ip import stored_rules
-from supvisors.cli.setup.health_checks import check_command_warnings
+from supvisors.cli.setup.health_checks import check_command_warnings, section_check_errors
 from supvisors.cli.setup.http_server import check_http_server
 from supvisors.cli.setup.interpreter import Suitability, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
@@ -123,7 +123,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
             reading, section.event_port, settings.local if settings and has_peers else None
         )
         http_faults, http_warnings = check_http_server(reading, settings)
-        faults += [*section.faults, *port_faults, *http_faults]
+        faults += [*section.faults, *section_check_errors(reading), *port_faults, *http_faults]
         warnings += [
             *section.warnings,
             *port_warnings,

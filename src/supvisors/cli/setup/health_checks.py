@@ -11,11 +11,13 @@ from typing import Any, Final
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
-from supvisors.domain.model import Check, CheckKind, namespec
+from supvisors.domain.model import Check, CheckKind, ProcessRule, namespec
+from supvisors.domain.sections import LoadedChecks
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.plugin.config.config_hook import CHECK_PREFIX, allows_root, check_command
 from supvisors.rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, join
+from supvisors.rules.section_checks import check_errors, with_section_checks
 
 #: The usual ways in which a command gives up the rights of root.
 _CHANGES_USER: Final = re.compile(
@@ -44,6 +46,29 @@ def health_check_errors(reading: ParsedConf, rules: ClusterRules) -> list[Config
     return list(diagnostics.problems)
 
 
+def section_check_errors(reading: ParsedConf) -> Iterator[ConfigProblem]:
+    """Yield the errors in the checks of programs without `failover`, which are in no rules."""
+    for sections in reading.check_sections.values():
+        yield from check_errors(sections)
+
+    found: dict[tuple[str, str], tuple[str, str]] = {}
+    for process, header in reading.sections.items():
+        rule = _with_own_checks(reading, process, ProcessRule())
+        for option, check in (("readiness", rule.readiness), ("liveness", rule.liveness)):
+            if check and (problem := _problem(reading, process, check)):
+                found.setdefault((header, option), problem)
+    for (header, option), (text, hint) in found.items():
+        yield problem_at(reading, header, option, text, hint)
+
+
+def _with_own_checks(reading: ParsedConf, process: str, rule: ProcessRule) -> ProcessRule:
+    """Return a rule with the checks that a program without `failover` has in its section."""
+    for section in reading.check_sections.get(process.partition(":")[0], ()):
+        if section.header == reading.sections[process]:
+            return with_section_checks(rule, LoadedChecks(section))
+    return rule
+
+
 def _problem(reading: ParsedConf, process: str, check: Check) -> tuple[str, str] | None:
     if check.kind is CheckKind.LOG and process in reading.without_log_file:
         return (
@@ -68,7 +93,7 @@ def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator
             yield problem_at(reading, CHECK_PREFIX + name, option, problem, hint)
     found: dict[tuple[str, str, str], str] = {}
     for process, config in reading.configs.items():
-        rule = rules.process(*process.split(":"))
+        rule = _with_own_checks(reading, process, rules.process(*process.split(":")))
         for check in filter(None, (rule.readiness, rule.liveness)):
             argv, _ = check_command(reading.checks, check.target)
             if check.kind is CheckKind.EXEC and argv:

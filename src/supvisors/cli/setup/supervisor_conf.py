@@ -79,6 +79,7 @@ class ParsedConf:
         configs: Supervisor's `ProcessConfig` of each process, by namespec.
         sections: the section that defines each process, by namespec.
         rule_sections: the rule options of the groups that have `failover`.
+        check_sections: the health checks of the other groups.
         unread_options: the other options that look like rules.
         without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
@@ -103,6 +104,7 @@ class ParsedConf:
     configs: dict[str, Any]
     sections: dict[str, str]
     rule_sections: GroupSections
+    check_sections: GroupSections
     unread_options: tuple[UnreadOption, ...]
     without_log_file: frozenset[str]
     identifier: str
@@ -175,6 +177,11 @@ def _read(reader: _Reader) -> ParsedConf:
         configs=reader.configs,
         sections=reader.sections,
         rule_sections={name: each for name, each in reader.supvisors_sections.items() if each},
+        check_sections={
+            name: sections
+            for name, sections in reader.supvisors_check_sections.items()
+            if not reader.supvisors_sections[name]
+        },
         unread_options=tuple(reader.supvisors_unread_options),
         without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
@@ -262,6 +269,7 @@ class _Reader(ServerOptions):
         self.sections: dict[str, str] = {}
         self.without_log_file: set[str] = set()
         self.supvisors_sections: GroupSections = {}  # set by the plugin
+        self.supvisors_check_sections: GroupSections = {}  # likewise
         self.supvisors_unread_options: list[UnreadOption] = []  # likewise
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []

@@ -28,7 +28,12 @@ from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions,
 
 import supvisors
 from supvisors.plugin.config.definitions import attach_digests
-from supvisors.plugin.config.rule_sections import ADDRESS_SECTION, attach_sections, sections_of
+from supvisors.plugin.config.rule_sections import (
+    ADDRESS_SECTION,
+    attach_sections,
+    check_sections_of,
+    sections_of,
+)
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.run_directory import (
     CONTROL_SOCKET_NAME,
@@ -483,15 +488,19 @@ def _read_rule_options(
     options: ServerOptions, parser: UnhosedConfigParser, groups: list[ProcessGroupConfig]
 ) -> None:
     options.supvisors_sections = {}
+    options.supvisors_check_sections = {}
     options.supvisors_option_names = {}
     options.supvisors_unread_options = []
     if loads_plugin(parser):
         options.supvisors_unread_options = attach_sections(options, parser, groups, PYTHON_COMMAND)
         options.supvisors_sections = {group.name: sections_of(group) for group in groups}
+        options.supvisors_check_sections = {each.name: check_sections_of(each) for each in groups}
         # One section for each name is enough for the agent to note a possible misspelling.
         for header in parser.sections():
             if header.startswith(("group:", "program:")):
                 options.supvisors_option_names |= dict.fromkeys(parser.options(header), header)
+
+    attach_digests(options, groups)
 
 
 def _final_uid(options: ServerOptions) -> int:
@@ -509,8 +518,9 @@ def install(guard: Guard) -> None:
     Supervisor reads `[rpcinterface:…]`, and so imports the plugin, before it creates its program
     groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
     `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, those of the
-    checks in `supvisors_checks`, the `GroupSections` in `supvisors_sections`, and each
-    `UnreadOption` in `supvisors_unread_options`.
+    checks in `supvisors_checks`, the `GroupSections` in `supvisors_sections`, those with only the
+    health checks in `supvisors_check_sections`, and each `UnreadOption` in
+    `supvisors_unread_options`.
     """
     original = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):
@@ -552,7 +562,6 @@ def install(guard: Guard) -> None:
         guard.wrap(prepare, None)(self, parser)
         groups = original(self, parser)
         guard.wrap(_read_rule_options, None)(self, parser, groups)
-        guard.wrap(attach_digests, None)(self, groups)
         guard.wrap(_shield_interpreter, None)(self, groups)
         return groups
 

@@ -12,8 +12,7 @@ from typing import Final
 
 from supervisor.options import ProcessGroupConfig, ServerOptions
 
-from supvisors.domain.sections import written_values
-from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.config.rule_sections import rule_values
 
 DIGEST_LENGTH: Final = 16
 
@@ -27,7 +26,7 @@ def attach_digests(options: ServerOptions, groups: Iterable[ProcessGroupConfig])
     shared_environment = _canonical(options.configroot.supervisord.environment)
 
     for group in groups:
-        rule_options = sorted(written_values(sections_of(group)).items())
+        rule_options = sorted(rule_values(group).items())
         text = ascii([_canonical(group), shared_environment, rule_options])
         group.supvisors_digest = hashlib.sha256(text.encode()).hexdigest()[:DIGEST_LENGTH]
 
@@ -35,6 +34,13 @@ def attach_digests(options: ServerOptions, groups: Iterable[ProcessGroupConfig])
 def digest_of(group: ProcessGroupConfig | None) -> str:
     """Return the digest of a group's programs and rule options, or '' for an absent group."""
     return getattr(group, "supvisors_digest", "")
+
+
+def is_same(one: ProcessGroupConfig | None, other: ProcessGroupConfig | None) -> bool:
+    """Return whether two groups have the same programs and rule options, or are both absent."""
+    if one is None or other is None:
+        return one is other
+    return one == other and rule_values(one) == rule_values(other)
 
 
 def _canonical(value: object) -> object:

@@ -1,6 +1,7 @@
-"""Collects the rule options of the groups with `failover`, and adds their floating addresses.
+"""Collects the rule options of the groups with `failover`, and the health checks of all programs.
 
-An error in these options must not stop supervisord, so only the agent validates them.
+It also adds the floating addresses. An error in these options must not stop supervisord, so
+only the agent validates them.
 """
 
 from __future__ import annotations
@@ -14,16 +15,20 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from supervisor.options import ProcessGroupConfig, ServerOptions, UnhosedConfigParser
+from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 from supvisors.domain.sections import (
     ADDRESS_PROCESS,
+    CHECK_OPTIONS,
     GROUP_OPTIONS,
+    NO_LOADED_CHECKS,
     PROGRAM_OPTIONS,
     RULE_OPTIONS,
+    LoadedChecks,
     Section,
     UnreadOption,
     similar_option,
+    written_values,
 )
 from supvisors.files.reading import opened
 from supvisors.plugin.config.program_kind import kind_of
@@ -41,13 +46,29 @@ def sections_of(group_config: ProcessGroupConfig | None) -> tuple[Section, ...]:
     return getattr(group_config, "supvisors_sections", ())
 
 
+def checks_of(config: ProcessConfig) -> LoadedChecks:
+    """Return the health checks in the section that defines a process."""
+    return getattr(config, "supvisors_loaded_checks", NO_LOADED_CHECKS)
+
+
+def check_sections_of(group_config: ProcessGroupConfig) -> tuple[Section, ...]:
+    """Return the sections of a group that have health checks, without their other options."""
+    found = (checks_of(config).section for config in group_config.process_configs)
+    return tuple({section.header: section for section in found if section.options}.values())
+
+
+def rule_values(group_config: ProcessGroupConfig) -> dict[tuple[str, str], str]:
+    """Return the values of all rule options of a group, which Supervisor does not compare."""
+    return written_values((*sections_of(group_config), *check_sections_of(group_config)))
+
+
 def attach_sections(
     options: ServerOptions,
     parser: UnhosedConfigParser,
     groups: Iterable[ProcessGroupConfig],
     python: Sequence[str],
 ) -> list[UnreadOption]:
-    """Store the result of `sections_of` in the group configurations that Supervisor has parsed.
+    """Store the results of `sections_of` and `checks_of` in the groups that Supervisor has parsed.
 
     Args:
         python: the command of the interpreter that runs `supvisors-ip`.
@@ -62,7 +83,11 @@ def attach_sections(
         own = headers.get(f"group:{group.name}") or next(iter(members), "")
         set_start_modes(parser, group, own)
         is_lone_job = own.startswith("program:") and parser.has_option(own, "schedule")
-        if not parser.has_option(own, "failover") and not is_lone_job:
+        has_failover = parser.has_option(own, "failover") or is_lone_job
+        checks = {each: reader.read_checks(each, group.name, has_failover) for each in members}
+        for config in group.process_configs:
+            config.supvisors_loaded_checks = checks[config.supvisors_section]
+        if not has_failover:
             continue
 
         first = reader.read(own, group.name, RULE_OPTIONS if own in members else GROUP_OPTIONS)
@@ -92,6 +117,17 @@ class _SectionReader:
     def read(self, header: str, group: str, names: frozenset[str]) -> Section:
         """Return a section with those of its options that have one of the names."""
         self._read_names[header] = names
+        return self._section(header, group, names)
+
+    def read_checks(self, header: str, group: str, has_failover: bool) -> LoadedChecks:
+        """Return the health checks in a program's section."""
+        # `reference` names a model in the XML rules, which may have further checks.
+        is_complete = has_failover and not self._parser.has_option(header, "reference")
+        if not any(self._parser.has_option(header, name) for name in CHECK_OPTIONS):
+            return LoadedChecks(is_complete=is_complete)
+        return LoadedChecks(self._section(header, group, CHECK_OPTIONS), is_complete)
+
+    def _section(self, header: str, group: str, names: frozenset[str]) -> Section:
         known = {**self._options.environ_expansions, "group_name": group}
         known["program_name"] = header.partition(":")[2].strip()
         written = {
@@ -113,7 +149,8 @@ class _SectionReader:
             if not header.startswith(("group:", "program:", "fcgi-program:", "eventlistener:")):
                 continue
             for name, value in self._parser.items(header):
-                if name in self._read_names.get(header, ()):
+                is_check = name in CHECK_OPTIONS and not header.startswith("group:")
+                if is_check or name in self._read_names.get(header, ()):
                     continue
                 if name in RULE_OPTIONS or similar_option(name):
                     yield UnreadOption(

@@ -32,7 +32,7 @@ from supvisors.domain.runs import (
 )
 from supvisors.plugin.config.failover_rules import read_group_rules
 from supvisors.plugin.config.own_instance import state_dir_conflict
-from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.config.rule_sections import checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
@@ -191,6 +191,8 @@ class RunControl:
 
         if not self._is_instructed:
             self.tracker.instruct(self.files.instructions())
+        for name in supervisord.process_groups:
+            self.load_checks(name)  # before any process is adopted or spawned
         if is_first:
             stops = self.files.local_stops()
             self.tracker.restore(self.files.take_ended_runs(), stops)
@@ -472,6 +474,13 @@ class RunControl:
         return rejection is None
 
     # --- health checks ---------------------------------------------------------------------
+
+    def load_checks(self, group_name: str) -> None:
+        """Apply the health checks of a group that has just been added, changed or removed."""
+        group = self._supervisord.process_groups.get(group_name)
+        processes = group.processes if group is not None else {}
+        checks = {name: checks_of(process.config) for name, process in processes.items()}
+        self.tracker.load_checks(group_name, checks)
 
     def open_notify_socket(self, hooks: ProcessHooks) -> None:
         """Create the notify socket for a process that is about to be spawned, if it needs one."""

@@ -210,18 +210,21 @@ class Tap:
     def _on_group_added(self, event: events.ProcessGroupAddedEvent) -> None:
         if self._wakeups is None:  # during startup or a reload, `begin` handles all groups
             return
+        self._runs.load_checks(event.group)
         self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {"group": event.group, "processes": self.group(event.group)})
 
     def _on_group_removed(self, event: events.ProcessGroupRemovedEvent) -> None:
         was = self.group(event.group)
         self._runs.remove(self._groups.pop(event.group).values())
+        self._runs.load_checks(event.group)
         content = {"group": event.group, "was": was}
         self.ring.append("removed", {**content, "reports": self._changed_reports()})
 
     def _on_group_changed(self, event: GroupChangedEvent) -> None:
         content = {"group": event.group, "was": self.group(event.group)}
         self._runs.remove(event.replaced)
+        self._runs.load_checks(event.group)
         self._record_reports()
         self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {**content, "processes": self.group(event.group)})

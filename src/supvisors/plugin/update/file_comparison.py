@@ -13,6 +13,7 @@ import signal
 import time
 from typing import TYPE_CHECKING, Final
 
+from supvisors.plugin.config.definitions import is_same
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
 
@@ -83,17 +84,19 @@ class FileComparison:
         try:
             configs = options.read_config(options.configfile).process_group_configs
             written = {each.name: each for each in configs}
-            differing = [name for name in loaded | written if loaded.get(name) != written.get(name)]
+            differing = [n for n in loaded | written if not is_same(loaded.get(n), written.get(n))]
         except ValueError:
             differing = None
         unread = options.supvisors_unread_options
-        result = [differing, options.supvisors_sections, unread, time.process_time()]
+        checks = options.supvisors_check_sections
+        result = [differing, options.supvisors_sections, checks, unread, time.process_time()]
         self._result.write(f"{json.dumps(result)}\n".encode())
 
     def _take_result(self, code: int) -> None:
         if code or self._has_other_configs():
             return
-        self._differing, sections, unread, cpu_s = json.loads(self._result.readline())
+        self._differing, sections, checks, unread, cpu_s = json.loads(self._result.readline())
         self._supervisord.options.supvisors_sections = sections
+        self._supervisord.options.supvisors_check_sections = checks
         self._supervisord.options.supvisors_unread_options = unread
         self._next_s = max(self._next_s, time.monotonic() + cpu_s / CPU_SHARE_MAX)

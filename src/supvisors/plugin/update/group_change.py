@@ -11,8 +11,8 @@ from supervisor import events
 from supervisor.options import ProcessGroupConfig
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_UPDATE, Phase, StartMode
-from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE, section_of
-from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE
+from supvisors.plugin.config.rule_sections import checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
@@ -45,6 +45,7 @@ class GroupChange:
         group: Supervisor's process group before the change, or None if the group is new.
         configs: the new definition of each process, by name.
         outdated: the processes that are replaced or removed.
+        rechecked: the processes that are not replaced, but get other health checks.
         order: see `application_order`.
     """
 
@@ -69,13 +70,24 @@ class GroupChange:
         members = hooks_in(self.group)
         # The processes of an event listener pool or a FastCGI group share a buffer or a socket.
         is_plain = type(self.old) is type(new) is ProcessGroupConfig
-        self._is_in_place = is_plain and not any(is_own_program(h.process) for h in members)
+        has_own_program = any(is_own_program(hooks.process) for hooks in members)
+        has_only_new_rules = (
+            new is not None and self.old == new and set(members).isdisjoint(interrupted)
+        )
+        self._is_in_place = has_only_new_rules or (is_plain and not has_own_program)
         self.outdated = [
             hooks
             for hooks in members
             if hooks.process.config != self.configs.get(hooks.name)
             or hooks in interrupted
             or not self._is_in_place
+        ]
+        outdated = set(self.outdated)
+        self.rechecked = [
+            hooks
+            for hooks in members
+            if hooks not in outdated
+            and checks_of(hooks.process.config).values != checks_of(self.configs[hooks.name]).values
         ]
 
     # --- the preview -----------------------------------------------------------------------
@@ -110,17 +122,6 @@ class GroupChange:
     def jobs(self) -> list[ProcessHooks]:
         """The init jobs that run again on this host."""
         return [h for h in self.restarted if self._tracker.instruction(h.namespec).is_init_job]
-
-    @property
-    def with_other_checks(self) -> list[ProcessHooks]:
-        """The outdated processes whose section has other health checks in the new definition."""
-
-        def checks(group: ProcessGroupConfig | None, hooks: ProcessHooks) -> dict[str, str]:
-            header = section_of(hooks.process.config)
-            options = next((s.options for s in sections_of(group) if s.header == header), {})
-            return {name: options[name][0] for name in ("readiness", "liveness") if name in options}
-
-        return [h for h in self.outdated if checks(self.old, h) != checks(self.new, h)]
 
     def _starts_again(self, hooks: ProcessHooks) -> bool:
         name = hooks.namespec
@@ -221,7 +222,7 @@ class GroupChange:
         outdated = {hooks.name for hooks in self.outdated}
         kept = {name: each for name, each in self.group.processes.items() if name not in outdated}
         for name, process in kept.items():
-            process.config = self.configs[name]  # it is equal, but may have another index
+            process.config = self.configs[name]  # it is equal, but may have another index or checks
         self.group.processes = {
             name: kept.get(name) or config.make_process(self.group)
             for name, config in self.configs.items()

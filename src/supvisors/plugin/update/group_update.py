@@ -23,6 +23,7 @@ from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import SLOW_STOP_S, UpdateStage
+from supvisors.plugin.config.definitions import is_same
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
@@ -97,7 +98,7 @@ class GroupUpdate:
         self._state = "finished"
         self._announced: list[GroupChange] = []
         self._announced_digest = ""
-        self._has_other_rules = False
+        self._tested: set[ProcessHooks] = set()
         self._applied_digest = ""
         self._requested_s = 0.0
         self._unsettled_s = 0.0
@@ -121,6 +122,7 @@ class GroupUpdate:
             "unfinished": self._state == "unfinished",
             "digest": self._digest(changes),
             "rules": json.dumps(self._supervisord.options.supvisors_sections),
+            "checks": self._supervisord.options.supvisors_check_sections,
             "option_names": self._supervisord.options.supvisors_option_names,
             "unread": self._supervisord.options.supvisors_unread_options,
             "start_modes": {
@@ -154,7 +156,6 @@ class GroupUpdate:
             if self._state != "reverted" and (is_up_to_date or digest == self._applied_digest):
                 self._runs.files.unfinished_groups = frozenset()
             self._update = _Update(Trial(self._tracker))
-            self._has_other_rules = False
             self._state = "reverted" if self._state == "reverted" else "finished"
         self._report_stages()
         return self.progress()
@@ -243,7 +244,13 @@ class GroupUpdate:
             message = " ".join(message.split())[:PROBLEM_LENGTH_MAX]
             hint = "correct the configuration; run 'supvisors cluster check' for details"
             raise RPCError(Faults.CANT_REREAD, f"{message}. Hint: {hint}") from error
-        added, changed, removed = self._supervisord.diff_to_active()
+        added, _, removed = self._supervisord.diff_to_active()
+        # Supervisor would miss a group in which only rule options have changed.
+        changed = [
+            new
+            for new in self._supervisord.options.process_group_configs
+            if (old := self._loaded_config(new.name)) is not None and not is_same(old, new)
+        ]
         configs = {old.name: None for old in removed} | {new.name: new for new in changed + added}
         return [GroupChange(self._supervisord, self._runs, *each) for each in configs.items()]
 
@@ -270,7 +277,6 @@ class GroupUpdate:
         self._announced = self._read_previewed(digest)
         self._announced_digest = digest
         self._runs.files.unfinished_groups |= {each.name for each in self._announced}
-        self._has_other_rules = True
         if self._state != "unfinished":
             self._update = _Update(Trial(self._tracker))
         self._state = "unfinished"
@@ -351,21 +357,14 @@ class GroupUpdate:
         }
         if self._state == "reverted":  # what the update has removed is about to return
             names[UpdateStage.REPLACEMENT] += (n for each in update.waiting for n in each.added)
-        self._tracker.health.suspend_checks(_names([self._misjudged()]))
+        if not update.is_on_trial:
+            self._end_tests(self._tested)
         self._tracker.programs.set_stages({n: stage for stage in names for n in names[stage]})
 
-    def _misjudged(self) -> list[ProcessHooks]:
-        """Return the processes whose checks in the cluster's rules belong to another release.
-
-        The command changes the rules before the first host, and restores them if it reverts.
-        """
-        changes = self._announced if self._has_other_rules and self._state != "finished" else []
-        found = [(each, hooks) for each in changes for hooks in each.with_other_checks]
-        if self._state == "reverted":
-            return [hooks for _, hooks in found]
-        return [
-            h for each, h in found if each.group and each.group.processes.get(h.name) is h.process
-        ]
+    def _end_tests(self, tested: Iterable[ProcessHooks]) -> None:
+        for hooks in self._tested.intersection(tested):
+            self._tested.remove(hooks)
+            self._tracker.health.end_test(hooks.namespec)
 
     # --- supervisord's loop ----------------------------------------------------------------
 
@@ -405,6 +404,8 @@ class GroupUpdate:
             update.previous.pop(name, None)
         update.trial.check()
         now_s = time.monotonic()
+        if update.trial.failure and not update.previous:
+            self._end_tests(self._tested)  # nothing reverts these checks
         if update.previous and (update.problem or update.trial.failure):
             self._revert()
             self._advance()  # before `autorestart` runs the failed program again
@@ -447,6 +448,11 @@ class GroupUpdate:
             self._abort(f"cannot add the group {change.name} ({error}). Hint: {hint}")
             return
         self._update.trial.add(loaded, self._update.interrupted.intersection(change.outdated))
+        if self._state == "reverted":
+            self._end_tests(hooks_in(change.group))
+        else:
+            self._tested.update(change.rechecked)
+            self._update.trial.test(change.rechecked)
         self._report_stages()
         self._guard.log("info", f"the update has {change.kind} the group {change.name}")
         self._soon()

@@ -90,6 +90,8 @@ class Trial:
         self._crashes: dict[ProcessHooks, int] = {}
         #: By namespec, for how long a working process had run when the update stopped it.
         self._uptimes_s: dict[str, float] = {}
+        #: The processes that keep running, and whose new checks are on test.
+        self._tested: list[ProcessHooks] = []
         self._log_starts: dict[ProgramLog, tuple[int, int]] = {}
         self.failure = ""
         self.output = ""
@@ -100,6 +102,12 @@ class Trial:
         for hooks in loaded:
             self._crashes[hooks] = 0
             self._log_starts |= {log: log.end() for log in hooks.logs.values()}
+
+    def test(self, rechecked: Iterable[ProcessHooks]) -> None:
+        """Test the new checks of processes that keep running."""
+        for hooks in rechecked:
+            self._tested.append(hooks)
+            self._tracker.health.begin_test(hooks.namespec)
 
     def drop_replaced(self, supervisord: Supervisor) -> set[str]:
         """Forget the processes that `supervisorctl update` has replaced; return their groups."""
@@ -116,6 +124,8 @@ class Trial:
 
     def check(self) -> None:
         """Set `failure` if a new process has crashed or failed."""
+        for hooks in self._tested:
+            self.failure = self.failure or self._tracker.health.evidence(hooks.namespec).failure
         for hooks, crashes in () if self.failure else self._crashes.items():
             self.failure = condition(self._tracker, hooks).failed
             if hooks.health.crashes > crashes:
@@ -142,7 +152,11 @@ class Trial:
         """Return the processes that should work but do not, each with a description."""
         disturbed = (hooks for hooks in self._unchanged if not is_serving(self._tracker, hooks))
         found = {hooks: condition(self._tracker, hooks) for hooks in (*self._crashes, *disturbed)}
-        return {hooks: text for hooks, c in found.items() if (text := c.starting or c.failed)}
+        texts = {hooks: text for hooks, c in found.items() if (text := c.starting or c.failed)}
+        for hooks in (*self._crashes, *self._tested):
+            if pending := self._tracker.health.evidence(hooks.namespec).pending:
+                texts.setdefault(hooks, pending)
+        return texts
 
     def last_output(self) -> str:
         """Return the end of the output of the process that has failed, or that is not ready."""

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum, auto
 from typing import Final, Literal
 
 from supvisors.domain.patterns import OWN_GROUPS, Matcher, Pattern, compile_pattern
 from supvisors.domain.runs import GroupRule, Instruction, Instructions
+from supvisors.domain.sections import NO_LOADED_CHECKS, LoadedChecks
+from supvisors.supervision.runs.loaded_checks import with_loaded_checks
 from supvisors.supervision.runs.programs import Program
 
 _NO_INSTRUCTION: Final = Instruction("")
@@ -45,6 +47,7 @@ class StartConditions:
 
     Attributes:
         instructions: the last ones from the agent.
+        loaded_checks: by group and process name, unless all come from the cluster's rules.
         is_connected: returns whether the agent is connected to the plugin.
         leaving: why supervisord is stopping all programs, or None if it is not.
         silent_since_s: when the host lost contact with the cluster, or None while it has a master.
@@ -55,19 +58,35 @@ class StartConditions:
         self.is_connected = is_connected
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.silent_since_s: float | None = None
+        self.loaded_checks: dict[str, Mapping[str, LoadedChecks]] = {}
         self._by_name: dict[str, Instruction] = {}
+        #: By namespec, the cached results of `with_loaded_checks`.
+        self._with_checks: dict[str, Instruction] = {}
         self._unchecked_patterns: list[Pattern] = []
         self.set_group_rules(())
 
     def set_instructions(self, instructions: Instructions, now_s: float) -> None:
         self.instructions = instructions
         self._by_name = {each.namespec: each for each in instructions.programs}
+        self._with_checks.clear()
         self._unchecked_patterns = list(map(compile_pattern, instructions.unchecked_patterns))
         self.set_group_rules(instructions.group_rules)
         if not instructions.silent_ms:
             self.silent_since_s = None
         elif self.silent_since_s is None:  # a restarted agent knows less about this
             self.silent_since_s = now_s - instructions.silent_ms / 1000
+
+    def set_loaded_checks(self, group: str, checks: Mapping[str, LoadedChecks]) -> None:
+        """Replace the checks of a group's processes, which are given by process name."""
+        self._with_checks.clear()
+        self.loaded_checks.pop(group, None)
+        if own := {name: each for name, each in checks.items() if each != NO_LOADED_CHECKS}:
+            self.loaded_checks[group] = own
+
+    def checks_of(self, namespec: str) -> LoadedChecks:
+        """Return the checks in the section from which this host has loaded a process."""
+        group, _, name = namespec.partition(":")
+        return self.loaded_checks.get(group, {}).get(name, NO_LOADED_CHECKS)
 
     def set_group_rules(self, rules: Sequence[GroupRule]) -> None:
         """Set which groups have `failover`; raise ValueError if a pattern is invalid."""
@@ -84,9 +103,19 @@ class StartConditions:
         return self.is_connected() and self.silent_since_s is None
 
     def instruction(self, namespec: str) -> Instruction:
-        """Return a program's own instruction, else that of its group, else the default."""
+        """Return a program's own instruction, else that of its group, else the default.
+
+        The checks of its loaded section replace those of the cluster's rules.
+        """
+        if cached := self._with_checks.get(namespec):
+            return cached
+
         own = self._by_name.get(namespec)
-        return own or self._by_name.get(f"{namespec.partition(':')[0]}:*", _NO_INSTRUCTION)
+        found = own or self._by_name.get(f"{namespec.partition(':')[0]}:*", _NO_INSTRUCTION)
+        checks = self.checks_of(namespec)
+        if checks is not NO_LOADED_CHECKS:
+            found = self._with_checks[namespec] = with_loaded_checks(found, checks)
+        return found
 
     def group_of(self, namespec: str) -> list[Instruction]:
         """Return all instructions for the group of a program."""

@@ -1,9 +1,14 @@
-"""Derives the health of a process from its checks, and limits its restarts after failures."""
+"""Derives the health of a process from its checks, and limits its restarts after failures.
+
+A deployment needs *evidence*: each check of a process has passed at least once. If only the checks
+have changed, they are *on test* against the running process. Their failure then shows only in the
+evidence, because the check is more likely to be wrong than the process.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Final
+from collections.abc import Callable
+from typing import Final, NamedTuple
 
 from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
@@ -17,13 +22,26 @@ from supvisors.domain.runs import (
     Run,
     describe_check,
 )
+from supvisors.domain.sections import LoadedChecks
 from supvisors.supervision.runs.conditions import StartConditions
-from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, Program, ProgramTable
+from supvisors.supervision.runs.programs import ANY_CHECK, ERROR_LENGTH_MAX, Program, ProgramTable
 
 #: The delay before each restart of an unhealthy process. There are no more within the window.
 #: A service uses only the first `HOST_FAILURES_MAX` delays, and then leaves the host.
 HEALTH_RESTART_DELAYS_S: Final = (0, 1, 2, 4, 8)
 HEALTH_RESTART_WINDOW_S: Final = 600
+
+
+class CheckEvidence(NamedTuple):
+    """Whether a process has passed all its checks. If so, both texts are ''. They have no secrets.
+
+    Attributes:
+        pending: what to wait for, such as "shop:web to pass its liveness check".
+        failure: why a check has failed. `pending` is then ''.
+    """
+
+    pending: str = ""
+    failure: str = ""
 
 
 class HealthTracker:
@@ -35,13 +53,8 @@ class HealthTracker:
         self._programs = programs
         self._conditions = conditions
         self._monotonic_s = monotonic_s
-        self._suspended: frozenset[str] = frozenset()
 
     # --- the health state ------------------------------------------------------------------
-
-    def suspend_checks(self, namespecs: Iterable[str]) -> None:
-        """Count the checks of exactly these processes as passed, whatever their results."""
-        self._suspended = frozenset(namespecs)
 
     def record_check(
         self, namespec: str, execution: ExecutionId, outcome: CheckOutcome, reason: str = ""
@@ -55,7 +68,9 @@ class HealthTracker:
         reason = reason[:ERROR_LENGTH_MAX]
         health = run.health
         is_waiting = health is not HealthState.UNHEALTHY and not self.has_passed(namespec, run)
-        match CheckOutcome.PASSED if namespec in self._suspended else outcome:
+        match outcome:
+            case CheckOutcome.LATE | CheckOutcome.FAILED if program.is_on_test:
+                program.test_failure = program.test_failure or reason
             case CheckOutcome.PASSED if not run.has_passed:
                 self._programs.update(program, has_passed=True)
             case CheckOutcome.WITHDRAWN if run.has_passed:
@@ -124,10 +139,77 @@ class HealthTracker:
             self._programs.update(program, failures=HOST_FAILURES_MAX)
         self.refresh(program)
 
+    def apply_loaded_checks(
+        self, program: Program, instruction: Instruction, checks: LoadedChecks
+    ) -> None:
+        """Adapt a process to its new section, given its previous instruction and checks."""
+        loaded = self._conditions.checks_of(program.namespec)
+        if (loaded.values, loaded.is_complete) == (checks.values, checks.is_complete):
+            return
+
+        # A new readiness check must not interrupt a process that is serving.
+        if not instruction.readiness:
+            self._programs.update(program, has_passed=True)
+        program.awaited_check = ANY_CHECK
+        self._restart_checks(program)
+        self.refresh(program)
+
+    def _restart_checks(self, program: Program) -> None:
+        """Make the agent begin the checks of a process again, and ignore its earlier results."""
+        if program.has_process and program.run is not None:
+            self._programs.update(program, execution=program.run.execution + 1)
+
     def _set_not_passed(self, program: Program, health: HealthState) -> None:
         kind, _, target = self._conditions.instruction(program.namespec).readiness.partition(" ")
         reason = f"readiness {describe_check(kind, target)} has not passed"
         self._programs.set_health(program, health, reason[:ERROR_LENGTH_MAX])
+
+    # --- evidence --------------------------------------------------------------------------
+
+    def begin_test(self, namespec: str) -> None:
+        """Put the changed checks of a process that keeps running on test, or repeat their test."""
+        program = self._programs.add(namespec)
+        program.is_on_test = True
+        program.test_failure = ""
+        program.awaited_check = ANY_CHECK
+        self._restart_checks(program)
+
+    def end_test(self, namespec: str) -> None:
+        """Let the checks act normally again. For a revert, first load the previous checks."""
+        program = self._programs.get(namespec)
+        if program.is_on_test:
+            program.is_on_test = False
+            program.test_failure = ""
+            self._restart_checks(program)
+
+    def record_evidence(self, namespec: str, execution: ExecutionId, awaited: str) -> None:
+        """Record which check a process has yet to pass, such as `liveness`, or with '' none."""
+        program = self._programs.get(namespec)
+        if program.awaited_check and _checked_run(program, execution) is not None:
+            program.awaited_check = awaited
+
+    def evidence(self, namespec: str) -> CheckEvidence:
+        """Return whether every check has passed since the spawn, or since `begin_test`.
+
+        A program that has no checks, or does not run on this host, has nothing to pass.
+        """
+        program = self._programs.get(namespec)
+        if program.test_failure:
+            return CheckEvidence(failure=f"{namespec} fails a new check ({program.test_failure})")
+
+        run = program.active_run
+        if run is None or not self._conditions.instruction(namespec).has_checks:
+            return CheckEvidence()
+
+        # On test, this state dates from the previous checks, which the new ones may correct.
+        if run.health in (HealthState.LATE, HealthState.UNHEALTHY) and not program.is_on_test:
+            return CheckEvidence(failure=f"{namespec} is {run.health.name} ({run.health_reason})")
+
+        if not self.has_passed(namespec, run):
+            return CheckEvidence(pending=f"{namespec} to pass its readiness check")
+        if program.awaited_check:
+            return CheckEvidence(pending=f"{namespec} to pass its {program.awaited_check} check")
+        return CheckEvidence()
 
     # --- restarts --------------------------------------------------------------------------
 
@@ -138,7 +220,7 @@ class HealthTracker:
         run = _checked_run(program, execution)
         if run is None or run.health is not HealthState.UNHEALTHY:
             return None
-        if self._conditions.leaving is not None or instruction.is_disabled:
+        if self._conditions.leaving is not None or instruction.is_disabled or program.is_on_test:
             return None
 
         recent_s = self._recent_restarts_s(program)

@@ -20,6 +20,8 @@ from supvisors.domain.runs import (
 from supvisors.supervision.runs.disturbances import OperatorActions
 
 ERROR_LENGTH_MAX: Final = 200
+#: `Program.awaited_check` until the agent has named one.
+ANY_CHECK: Final = "health"
 
 
 class LocalStop(NamedTuple):
@@ -50,6 +52,9 @@ class Program:
         health_since_s: when it entered its health state.
         health_restarts_s: when it was recently restarted as UNHEALTHY.
         is_health_restarting: its unhealthy process is being stopped, and will be spawned again.
+        awaited_check: a check that its current process has yet to pass for the first time, or ''.
+        is_on_test: its checks have changed while it kept running, and are not confirmed yet.
+        test_failure: why the checks on test have failed, or ''.
     """
 
     namespec: str
@@ -70,6 +75,9 @@ class Program:
     health_since_s: float = 0.0
     health_restarts_s: tuple[float, ...] = ()
     is_health_restarting: bool = False
+    awaited_check: str = ANY_CHECK
+    is_on_test: bool = False
+    test_failure: str = ""
 
     @property
     def run(self) -> Run | None:
@@ -242,6 +250,7 @@ class ProgramTable:
         """Record that the program's run has no process at the moment."""
         program.has_process = False
         program.is_running = False
+        program.awaited_check = ANY_CHECK
         self._revise_disturbance(program)
         self.set_health(program, HealthState.NONE)
 

@@ -10,7 +10,7 @@ asks before each start, reports what happens to the processes, and publishes the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final, Literal
 
@@ -27,6 +27,7 @@ from supvisors.domain.runs import (
     Run,
     RunCommand,
 )
+from supvisors.domain.sections import LoadedChecks
 from supvisors.supervision.runs.conditions import Rejection, StartConditions
 from supvisors.supervision.runs.failover import FailoverPolicy
 from supvisors.supervision.runs.health import HealthTracker
@@ -117,6 +118,18 @@ class RunTracker:
         self._rules_digest = instructions.rules_digest
         for program, before in previous:
             self.health.apply_instruction(program, before, is_reload=is_reload)
+
+    def load_checks(self, group: str, checks: Mapping[str, LoadedChecks]) -> None:
+        """Store the checks in a group's loaded sections, by process name. This stops nothing."""
+        programs = (self.programs.get(f"{group}:{name}") for name in checks)
+        previous = [
+            (each, self.instruction(each.namespec), self.conditions.checks_of(each.namespec))
+            for each in programs
+            if each.has_process
+        ]
+        self.conditions.set_loaded_checks(group, checks)
+        for program, instruction, loaded in previous:
+            self.health.apply_loaded_checks(program, instruction, loaded)
 
     def record_operator_action(self, namespec: str, kind: Disturbance) -> None:
         """Record an operator's STOP or SIGNAL, before it takes effect; see `disturbances.py`."""
@@ -477,6 +490,7 @@ class RunTracker:
         """
         for program in map(self.programs.get, namespecs):
             program.is_autostart_over = False
+            self.health.end_test(program.namespec)
             if program.run is None:
                 continue
             was_stopped = caller is not None and program.local_stop == LocalStop(caller)
@@ -518,7 +532,8 @@ class RunTracker:
         """Record that supervisord has reloaded, which ends the runs of all programs."""
         self.conditions.set_leaving(None)
         self.programs.set_stages({})
-        self.health.suspend_checks(())
+        for group in list(self.conditions.loaded_checks):
+            self.conditions.set_loaded_checks(group, {})
         self._rules_digest = ""  # so that new processes must pass the checks of the next agent
         self.remove(each.namespec for each in self.programs)
 
