@@ -102,9 +102,10 @@ ALLOWED = {
         f"{_CORE_BASE} core.cluster core.control_loop core.explain.texts core.reconciler "
         "core.rulebook"
     ),
+    "core.deployment": _core(f"{_CORE_BASE} core.cluster core.control_loop core.replication"),
     "core.orchestration": _core(
         f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
-        "core.plausibility core.control_loop core.explain core.operators"
+        "core.plausibility core.control_loop core.explain core.operators core.deployment"
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster core.plausibility"),
     "core": _core(""),

@@ -286,6 +286,9 @@ def check_snapshot(peer_list: PeerSnapshot) -> None:
     check_range(peer_list.timestamp)
     if peer_list.rules is not None:
         _check_table_record(peer_list.rules)
+    for group, timestamp in peer_list.removed_groups:
+        check_process_names("a group name", group)
+        check_range(timestamp)
     for namespec in peer_list.unmet_requires:
         _check_namespec(namespec)
     records: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.desired)
@@ -485,7 +488,8 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
             check_range(timing.startsecs, timing.startretries, timing.stopwaitsecs)
             check_range(process.index or 0)
             check_process_names("a group or process name", process.group, process.name)
-            check_texts(process.program)
+            check_texts(process.program, process.floating_ip)
+            check_names("the digest of a group", process.digest or "unknown")
             _check_cause(process.why)
             _check_expected(process.state, process.expected)
             _check_exit(process.exit)

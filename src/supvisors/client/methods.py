@@ -150,6 +150,10 @@ class CommandMethods:
         """Declare that a host is switched off, so that the quorum does not count it."""
         self._call("absent", name)
 
+    def accept_outdated(self, name: str, *, group: str = "") -> None:
+        """Accept the definitions of a host that has missed an update."""
+        self._call("accept_outdated", name, group)
+
     def recover_quorum(self) -> None:
         """Continue with the reachable directors after a majority is switched off or lost."""
         self._call("recover_quorum")
@@ -505,6 +509,7 @@ class AsyncCommandMethods:
     fence = _async(CommandMethods.fence)
     unfence = _async(CommandMethods.unfence)
     absent = _async(CommandMethods.absent)
+    accept_outdated = _async(CommandMethods.accept_outdated)
     recover_quorum = _async(CommandMethods.recover_quorum)
     promote = _async(CommandMethods.promote)
     demote = _async(CommandMethods.demote)

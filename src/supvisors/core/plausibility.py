@@ -23,6 +23,7 @@ from supvisors.core.protocol.records import (
     ClusterRecord,
     DesiredState,
     DirectorRecord,
+    ReleaseMark,
     RulesRecord,
     TableRecord,
 )
@@ -91,7 +92,7 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
         return is_plausible_timestamp(record.deleted_at, wall_ns)
     if isinstance(record, ApplicationRecord):
         return is_plausible_timestamp(record.round, wall_ns)
-    if isinstance(record, DesiredState | Assignment | RulesRecord):
+    if isinstance(record, DesiredState | Assignment | RulesRecord | ReleaseMark):
         return is_plausible_timestamp(record.timestamp, wall_ns)
     return True
 

@@ -284,6 +284,9 @@ class SelfReport:
             timestamp=desired.timestamp,
             rules=rules if rules.timestamp != had.rules_timestamp else None,
             unmet_requires=self._orchestrator.control_loop.requirements.unmet_for_liveness(member),
+            removed_groups=tuple(
+                self._orchestrator.slots.marks.removed_groups(member.name).items()
+            ),
         )
 
     def _page(
@@ -415,6 +418,7 @@ class SelfReport:
         # A member does not have the assignments.
         if not self._directors.is_member:
             findings += diagnosis.findings(intents, down_hosts)
+            findings += self._orchestrator.views.standbys.findings(self._absences.is_absent)
         return findings
 
     def _notices(self, findings: Sequence[Finding]) -> tuple[Notice, ...]:

@@ -7,7 +7,7 @@ State codes are part of the protocol: new ones may be added, but existing ones n
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import IntEnum, StrEnum
 from typing import Final
 
@@ -240,6 +240,9 @@ class ProcessInfo:
         program: the name in its `[program:x]` section, or '' if that is not known.
         has_log: some of its output goes to a file, so `supvisors tail` can show it.
         start_mode: None if it is not known, as under the plugin of 3.0.0b1.
+        digest: identifies the loaded definition of its group, or is '' if that is not known. It
+            could confirm the guess of a password, so no message or query shows it.
+        floating_ip: the floating address that it holds while it runs, or ''.
     """
 
     group: str
@@ -258,6 +261,8 @@ class ProcessInfo:
     has_log: bool = True
     kind: ProgramKind = ProgramKind.SERVER
     start_mode: StartMode | None = None
+    digest: str = field(default="", repr=False)
+    floating_ip: str = ""
 
     @property
     def namespec(self) -> str:

@@ -168,6 +168,20 @@ class UpdateStage(StrEnum):
     REMOVAL = "removal"
 
 
+class Defect(StrEnum):
+    """Why a host expects that one of its idle programs would fail to start."""
+
+    NONE = ""
+    #: The first word of `command` is missing, or the program's user cannot execute it.
+    EXECUTABLE = "executable"
+    #: `directory` is missing, or the program's user cannot enter it.
+    DIRECTORY = "directory"
+    #: The account of `user` is missing, or supervisord cannot switch to it.
+    USER = "user"
+    #: The examination has timed out, as on a file system that hangs.
+    TIMEOUT = "timeout"
+
+
 class Disturbance(StrEnum):
     """The action of an operator that explains why a program fails, so that its host is not blamed.
 
@@ -329,12 +343,16 @@ class ProgramReport:
             It never begins a run with this ID or a lower one. The master's next run has the next
             ID. A local run skips that one, so that it invalidates a command that is on its way.
         run: the last one, or None if there has been none.
+        defect: the result of the host's last examination of an idle program with `failover`.
+        prepared: the defect that an init job has removed on this host, if any.
     """
 
     namespec: str
     highest_run_id: int = 0
     run: Run | None = None
     update: UpdateStage = UpdateStage.NONE
+    defect: Defect = Defect.NONE
+    prepared: Defect = Defect.NONE
 
 
 @immutable

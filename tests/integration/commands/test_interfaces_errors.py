@@ -84,6 +84,7 @@ REFUSED: Final = [
     (Call("conciliate", ("USER",), "conciliate USER"), "USER strategy does not resolve conflicts"),
     (Call("enable", (HEAVY,), f"enable {HEAVY}"), "nothing to enable"),
     (Call("undrain", ("gamma",), "undrain gamma"), "is not drained"),
+    (Call("accept_outdated", ("gamma", ""), "cluster accept gamma"), "is not outdated"),
     (Call("unfence", ("gamma",), "unfence gamma"), "is not fenced"),
     (Call("fence", ("beta",), "fence beta"), "is this host"),
 ]

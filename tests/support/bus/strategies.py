@@ -214,7 +214,7 @@ def _request(action: RequestAction) -> st.SearchStrategy[Request]:
     if action == "apply_rules":
         return st.just(Request(action, rules=RulesRecord(data="x", digest="1d")))
     is_one = action.endswith("application") or action in ("drain", "undrain", "remove_address")
-    if action in ("promote", "demote", "replace_address"):
+    if action in ("promote", "demote", "replace_address", "accept"):
         return st.just(Request(action, ("beta",)))
     needs_host = action in ("move", "keep")
     is_many = (

@@ -183,6 +183,8 @@ class Tap:
             program=before.program,
             timing=before.timing,
             kind=before.kind,
+            digest=before.digest,
+            floating_ip=before.floating_ip,
         )
         self.track(self.known[group, name])
         self.number += 1
@@ -241,7 +243,14 @@ class Tap:
         self.seq = 0
         self.number = 0
         self.known = {
-            key: ProcessInfo(*key, ProcessState.STOPPED, index=info.index, program=info.program)
+            key: ProcessInfo(
+                *key,
+                ProcessState.STOPPED,
+                index=info.index,
+                program=info.program,
+                digest=info.digest,
+                floating_ip=info.floating_ip,
+            )
             for key, info in self.known.items()
         }
         self.runs = RunTracker(boot, self.wall_ns, self.is_connected)

@@ -129,6 +129,15 @@ def absent(context: CommandContext, name: str) -> Immediate[bool]:
     return Immediate(SetAbsence(name), _done)
 
 
+def accept_outdated(context: CommandContext, name: str, group: str) -> Deferred[bool]:
+    """Accept a host's outdated definition of one group, or of all groups."""
+    lookup.check_address(context.addresses, name)
+    if group:
+        lookup.application(context.view, group)
+    wanted = Request("accept", (name,), argument=group)
+    return Deferred(lambda request: MasterRequest(request, wanted, wait=False))
+
+
 def recover_quorum(context: CommandContext) -> Immediate[bool]:
     """Restore the quorum after directors were switched off or lost, by no longer counting them.
 

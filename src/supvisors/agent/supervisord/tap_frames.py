@@ -74,6 +74,8 @@ class ProcessFrame(msgspec.Struct):
     priority: int = DEFAULT_TIMING.priority
     kind: ProgramKind = ProgramKind.SERVER
     start_mode: StartMode | None = None
+    digest: str = ""
+    floating_ip: str = ""
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -377,6 +379,8 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         has_log=after is None or after.has_log,
         kind=after.kind if after is not None else ProgramKind.SERVER,
         start_mode=after.start_mode if after is not None else None,
+        digest=after.digest if after is not None else "",
+        floating_ip=after.floating_ip if after is not None else "",
     )
 
 
@@ -402,6 +406,8 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         has_log=frame.has_log,
         kind=frame.kind,
         start_mode=frame.start_mode,
+        digest=frame.digest,
+        floating_ip=frame.floating_ip,
     )
 
 

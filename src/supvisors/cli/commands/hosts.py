@@ -6,6 +6,7 @@ To prevent accidents, restarting or shutting down the cluster requires a confirm
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Annotated
 
 import typer
 
@@ -78,6 +79,27 @@ def _cluster(ctx: typer.Context) -> None:
     """Add, remove, update, check, restart or shut down hosts."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
+
+
+@cluster.command("accept")
+def accept(
+    address: AddressArgument,
+    group: Annotated[
+        str, typer.Argument(metavar="[GROUP]", help="Accept only this group.", show_default=False)
+    ] = "",
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Accept the definitions of a host that has missed an update.
+
+    Use this if the host is meant to differ from the others. The warning ends, and the host is an
+    ordinary standby until it misses another update. It may also start a group again that the other
+    hosts have removed.
+    """
+    with waiting_for("the master to accept the command"):
+        server.connect(conf).accept_outdated(address, group=group)
+    scope = f" for {group}" if group else ""
+    print_result("accept_outdated", True, f"{address} is no longer outdated{scope}", as_json)
 
 
 @cluster.command("restart")

@@ -43,6 +43,8 @@ class DesiredStates:
         timestamp: the highest known timestamp. No timestamp in the table's assignments exceeds it.
         version: increases whenever members must fetch their records and locations again.
         locations: the host to which the master has assigned each single-instance program.
+        removed_groups: for each group that this host has although a deployment has removed it from
+            the others, the timestamp of that removal.
         counts: the latest `scale` of each program, by `GROUP:PROGRAM`.
         affected: the applications and programs whose desired state or location has changed, so
             that the plugin in the local supervisord may need an update.
@@ -60,6 +62,7 @@ class DesiredStates:
         self.timestamp = RULES.timestamp
         self.version = 0
         self.locations: dict[str, Location] = {}
+        self.removed_groups: dict[str, int] = {}
         self.counts: dict[str, Cause] = {}
         self.affected = ChangeFeed()
 
@@ -289,6 +292,13 @@ class DesiredStates:
             del self.locations[namespec]
         else:
             self.locations[namespec] = location
+
+    def set_removed_groups(self, groups: dict[str, int]) -> None:
+        """Replace `removed_groups`."""
+        for group, _ in groups.items() ^ self.removed_groups.items():
+            for process in self._processes.members(group):
+                self.affected.add(process.namespec)
+        self.removed_groups = groups
 
     def _merge(self, record: DesiredState) -> None:
         before = self.get(record.name, record.address)

@@ -8,6 +8,8 @@ from itertools import chain
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.control_loop.floating_addresses import FloatingAddresses
+from supvisors.core.control_loop.marks import ReleaseMarks
 from supvisors.core.protocol.records import (
     NO_CAUSE,
     ApplicationRecord,
@@ -52,6 +54,7 @@ class Slots:
         hosts: by name; the caller keeps them up to date.
         ending: the command that restarts or shuts down the cluster, or None.
         inherited_s, rules_at: see `Cluster`.
+        marks, floating_addresses: the caller notifies them of changes.
     """
 
     def __init__(
@@ -86,6 +89,8 @@ class Slots:
         self.ending: Cause | None = None
         self.inherited_s: float | None = None
         self.rules_at = 0
+        self.marks = ReleaseMarks(shared, self._table)
+        self.floating_addresses = FloatingAddresses(shared, self._table)
 
     def cluster(self, *, may_act: bool, pending: int = 0) -> Cluster:
         """Return the cluster-wide input of `reconcile()`, such as the hosts and the time."""
@@ -207,7 +212,9 @@ class Slots:
             is_only_on_excluded_hosts=process is not None and not (candidates or replica),
             excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
         )
-        slot = self._with_update(slot)
+        slot = self._with_marks(self._with_update(slot))
+        if holder := self.floating_addresses.holder(slot):
+            slot = _kept_stopped(slot, CauseKind.ADDRESS_TAKEN, holder)
 
         if not slot.rule.has_failover:
             return slot
@@ -215,6 +222,20 @@ class Slots:
         # A host that is known only from the table has no details of the section.
         section = next((each for each in infos if each is not None and each.program), info)
         return slot if section is None else _with_section(slot, section)
+
+    def _with_marks(self, slot: Slot) -> Slot:
+        """Add the outdated hosts of a program, and exclude those that missed its removal."""
+        group = application_of(slot.namespec)
+        if not self.marks.of_group(group):
+            return slot
+        if not slot.replica:
+            slot = replace(slot, outdated_hosts=self.marks.outdated_hosts(group))
+
+        candidates = tuple(name for name in slot.candidates if not self.marks.removal(group, name))
+        if candidates == slot.candidates:
+            return slot
+        slot = replace(slot, candidates=candidates)
+        return slot if candidates else _kept_stopped(slot, CauseKind.GROUP_REMOVED)
 
     def _with_update(self, slot: Slot) -> Slot:
         """Add the effect of a `cluster update` on the host of a program's run."""
@@ -406,6 +427,15 @@ class Slots:
         reports = self._reports.of(namespec)
         hosts = reports if not replica else [replica] if replica in reports else []
         return {host: reports[host] for host in hosts if self.accepts_reports(namespec, host)}
+
+
+def _kept_stopped(slot: Slot, kind: CauseKind, subject: str = "") -> Slot:
+    """Add a stop that follows all commands. It is not stored, so it ends with its cause."""
+    if slot.desired.is_stopped:
+        return slot
+    generation = max(slot.desired.timestamp, slot.run.generation if slot.run is not None else 0)
+    stop = Cause(generation + 1, kind, subject=subject)
+    return replace(slot, desired=replace(slot.desired, stop=stop))
 
 
 def _hosts_with_unused_schedule(process: Process) -> set[str]:

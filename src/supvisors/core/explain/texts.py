@@ -92,6 +92,8 @@ _EVENTS: Final[Mapping[CauseKind, tuple[str, str]]] = {
     CauseKind.HOME_FAILED: ("the application leaves {address}, where {subject} keeps failing", ""),
     CauseKind.CONFLICT: ("more than one host ran {subject}", ""),
     CauseKind.HOST_RECONNECTED: ("host {address} returned with a copy that had been replaced", ""),
+    CauseKind.GROUP_REMOVED: ("an update has removed its group from the other hosts", ""),
+    CauseKind.ADDRESS_TAKEN: ("{subject} holds the same floating address", ""),
     CauseKind.CLUSTER_END: ("the cluster stops because {subject} failed on {address}", ""),
 }
 
@@ -119,6 +121,8 @@ _CODES: Final[Mapping[CauseKind, CauseCode]] = {
     CauseKind.HOME_FAILED: CauseCode.RECOVERY,
     CauseKind.CONFLICT: CauseCode.CONFLICT,
     CauseKind.HOST_RECONNECTED: CauseCode.CONFLICT,
+    CauseKind.GROUP_REMOVED: CauseCode.UPDATE,
+    CauseKind.ADDRESS_TAKEN: CauseCode.CONFLICT,
 }
 #: The codes of a process that has ended because of its host.
 HOST_CODES: Final = frozenset({CauseCode.HOST_LOST, CauseCode.SHUTDOWN, CauseCode.SELF_FENCE})

@@ -14,6 +14,7 @@ from supvisors.core.explain.jobs import describe_job
 from supvisors.core.explain.plans import Plans
 from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
 from supvisors.core.explain.progress import ProgressTracker
+from supvisors.core.explain.standbys import StandbyViews
 from supvisors.core.protocol.records import (
     APPLICATION_STARTS,
     Cause,
@@ -70,7 +71,7 @@ class Views:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
         jobs: returns the statuses of the scheduled jobs.
-        diagnosis: the source of the warnings.
+        diagnosis, standbys: the sources of the warnings.
         revision: increases whenever an outcome or `is_current` changes.
     """
 
@@ -94,6 +95,7 @@ class Views:
         self._progress = ProgressTracker(shared)
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
+        self.standbys = StandbyViews(shared, slots, control_loop)
 
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, SlotOutcome] = {}

@@ -138,6 +138,7 @@ class MemberState:
 
         desired = self._desired
         desired.merge(snapshot.desired)
+        desired.set_removed_groups(dict(snapshot.removed_groups))
         desired.raise_timestamp(snapshot.timestamp)
         locations = {location.namespec: location for location in snapshot.locations}
         for namespec in desired.locations | locations:

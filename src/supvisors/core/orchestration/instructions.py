@@ -18,7 +18,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.explain.texts import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
-from supvisors.core.protocol.records import Cause, DesiredState
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.requires import Requirements, entries_of
 from supvisors.core.rulebook import NO_RULES, RuleBook
@@ -258,6 +258,10 @@ class HostInstructions:
             is_managed=is_managed,
         )
 
+        # The other hosts have removed the group, so `autostart` must not bring it back here.
+        if removed_at := self._desired.removed_groups.get(group):
+            instruction = replace(instruction, stopped_at=max(removed_at, instruction.stopped_at))
+
         # Only the operators' commands apply to a program that is unmanaged, or not on this host.
         if not is_managed or namespec not in self._local_programs:
             default = self._of_application(group) or Instruction("", is_managed=is_managed)
@@ -376,6 +380,11 @@ class HostInstructions:
         is_ignored = instruction.is_excluded and not self._directors.is_trusted(self._local.name)
         if is_ignored and run.origin is not Origin.MASTER:
             stop = desired.stop  # the master does not stop this copy with its application
+
+        # The master stops the managed programs of a removed group, in their stop sequence.
+        removed_at = self._desired.removed_groups.get(process.group)
+        if removed_at and not instruction.is_managed:
+            stop = Cause(removed_at, CauseKind.GROUP_REMOVED)
 
         is_later = stop.timestamp > max(desired.start.timestamp, run.generation)
         return (run, stop) if is_later else None

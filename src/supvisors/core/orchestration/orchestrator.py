@@ -19,6 +19,7 @@ from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.deployment.standbys import Standbys
 from supvisors.core.explain.views import Views
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder
@@ -42,6 +43,7 @@ from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.protocol.messages import Call, ClusterStop, Request, Vote
 from supvisors.core.protocol.records import (
+    MARK_KINDS,
     ClusterRecord,
     DesiredState,
     Key,
@@ -122,9 +124,13 @@ class Orchestrator:
 
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
         self._permits = HostPermits(shared, coordinator, self._hosts)
-        hosts = self._hosts.by_name
         self.slots = Slots(
-            shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
+            shared,
+            coordinator,
+            self.desired,
+            self._hosts.by_name,
+            policy.starting,
+            policy.conciliation,
         )
         self._instructions = HostInstructions(
             shared, coordinator, self.desired, rules, self.slots.is_allowed
@@ -138,6 +144,8 @@ class Orchestrator:
         self.views = Views(
             shared, self.desired, self.slots, self.control_loop, self._scheduler.statuses
         )
+
+        self.standbys = Standbys(shared, self._table, self.desired, self.slots.marks)
 
         self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
         self.backups = Backups(
@@ -270,6 +278,8 @@ class Orchestrator:
                 raise RequestRejectedError("FAILED", why_not)
         elif request.action in ("promote", "demote", "replace_address"):
             self._change_host(request)
+        elif request.action == "accept":
+            self._accept(request.names[0], request.argument)
         elif request.action == "conciliate":
             self._conciliate(ConciliationStrategy(request.strategy))
         else:
@@ -358,6 +368,14 @@ class Orchestrator:
         if why_not:
             raise RequestRejectedError("FAILED", why_not)
 
+    def _accept(self, host: str, group: str) -> None:
+        if not self._table.is_writable:
+            raise MasterNotReadyError
+        if not self.standbys.accept(host, group):
+            scope = f" for {group}" if group else ""
+            text = f"{host} is not outdated{scope}: there is nothing to accept"
+            raise RequestRejectedError("FAILED", text)
+
     def _conciliate(self, strategy: ConciliationStrategy) -> None:
         conflicts = sorted(process.namespec for process in self._shared.processes.conflicts)
         if not conflicts:
@@ -421,11 +439,7 @@ class Orchestrator:
         for address, namespec in self._shared.processes.take_listed():
             self._handle_listing_change(address, namespec)
 
-        if self._table.has_changes:
-            keys = self._table.take_changes()
-            self._exchange.handle_table_changes(keys)
-            for key in keys:
-                self._handle_table_change(key)
+        self._collect_table_changes()
 
         if self._shared.reports.has_changes:
             changes = self._shared.reports.take_changes()
@@ -440,6 +454,16 @@ class Orchestrator:
                 for record in records:
                     self._handle_desired_change(record)
 
+    def _collect_table_changes(self) -> None:
+        if self._table.has_changes:
+            keys = self._table.take_changes()
+            self._exchange.handle_table_changes(keys)
+            for key in keys:
+                self._handle_table_change(key)
+
+        for group, host in self.slots.marks.take_changes():
+            self._handle_mark_change(group, host)
+
     def _handle_listing_change(self, address: Address, namespec: str) -> None:
         """Handle a program that a host has added to its process list, changed or removed."""
         self._cleanup.note_listed(namespec, address.name)
@@ -447,14 +471,32 @@ class Orchestrator:
             return
 
         self.slots.forget_candidates(namespec)
+        self.slots.marks.note_change(application_of(namespec), address.name)
+        self.slots.floating_addresses.note_listed(namespec, address.name)
         self._to_scale.add(application_of(namespec))
         self.control_loop.mark(self.slots.key_at(namespec, address.name))
         self.control_loop.follow_start_mode(namespec)
         self.control_loop.update_load(address.name)
 
+    def _handle_mark_change(self, group: str, host: str) -> None:
+        """Handle a host that has become outdated for a group, or is so no longer."""
+        for process in self._shared.processes.members(group):
+            self.control_loop.mark(self.slots.key_at(process.namespec, host))
+
+        removed = self.slots.marks.removed_groups(host)
+        if host == self._shared.addresses.local.name:
+            self.desired.set_removed_groups(removed)
+        elif not self._coordinator.directors.includes(host):
+            self.desired.version += 1  # members fetch their removed groups with the desired state
+
     def _handle_table_change(self, key: Key) -> None:
         kind, name, _ = key
-        if kind == "slot":
+        if kind in MARK_KINDS:
+            self.slots.marks.note_change(name, key[2])
+        elif kind == "slot":
+            for _, rival in self.slots.floating_addresses.rivals(name):
+                self.control_loop.mark_program(rival)
+
             outcome = self.control_loop.get(key)
             may_act = self.control_loop.may_act
             if may_act and outcome is not None and outcome.slot.assignment == self._table.get(key):
@@ -486,6 +528,15 @@ class Orchestrator:
             return self.permit_s
         return address.heartbeat.permit_s if address.heartbeat is not None else 0
 
+    def _forget_removed_hosts(self) -> None:
+        removed = self._hosts.forget_removed()
+        for name in removed:
+            self._permits.forget(name)
+            self._coordinator.holders.release(name)
+            self.control_loop.mark_host(name)
+        if removed and self._table.is_writable:
+            self.standbys.forget_removed_hosts()
+
     def _refresh_hosts(self, *, is_tick: bool) -> None:
         addresses = self._shared.addresses
         changed = self._coordinator.changed | addresses.local.as_set | self._hosts.added()
@@ -500,10 +551,7 @@ class Orchestrator:
             self._epoch = self._leadership.followed_vote
             changed = addresses.all
 
-        for name in self._hosts.forget_removed():
-            self._permits.forget(name)
-            self._coordinator.holders.release(name)
-            self.control_loop.mark_host(name)
+        self._forget_removed_hosts()
 
         examined = addresses.of(changed & addresses.all)
         for address in examined:
@@ -554,6 +602,8 @@ class Orchestrator:
             # A crash has just ended the cluster, which overrides the commands of the first call.
             self._reconcile_as(may_act=acts)
 
+        if is_tick and acts:
+            self.standbys.identify_returned_hosts()
         if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
             self._scheduler.advance()
         self._sender.send()

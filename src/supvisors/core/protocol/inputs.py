@@ -286,6 +286,7 @@ class PeerSnapshot:
         unmet_requires: for a member, those of its programs with a liveness check or a memory limit
             whose `requires` is unmet.
         stops: from a member, the stops that it accepted while it was a director; otherwise None.
+        removed_groups: for a member, see `DesiredStates`.
     """
 
     tap_boot: str
@@ -306,6 +307,7 @@ class PeerSnapshot:
     rules: RulesRecord | None = None
     unmet_requires: tuple[str, ...] = ()
     stops: tuple[DesiredState, ...] | None = None
+    removed_groups: tuple[tuple[str, int], ...] = ()
 
 
 @immutable

@@ -471,6 +471,7 @@ ActionWithOneName = Literal[
     "demote",
     "add_address",
     "replace_address",
+    "accept",
 ]
 ActionWithNames = Literal[
     "start_process",

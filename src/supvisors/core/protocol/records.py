@@ -23,7 +23,7 @@ from supvisors.core.protocol.limits import (
     Text,
 )
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Disturbance, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Defect, Disturbance, Phase
 
 
 class CauseKind(StrEnum):
@@ -77,6 +77,10 @@ class CauseKind(StrEnum):
     CONFLICT = "conflict"
     #: The host of a replaced copy has returned, so one of the two copies is stopped.
     HOST_RECONNECTED = "host_reconnected"
+    #: Only hosts that have missed the removal of its group still have the program.
+    GROUP_REMOVED = "group_removed"
+    #: The program `subject`, of another group, holds the same floating address.
+    ADDRESS_TAKEN = "address_taken"
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -445,6 +449,7 @@ class ApplicationRecord:
         fallback: the home in which it last worked, and to which it returns after the pass.
         pause_s: the pause between the previous pass and the current one, or 0 in the first pass.
         leaving: the cause for which it moves as soon as its slow programs have stopped.
+        prepared: each program and defect that an init job has removed on some host.
     """
 
     name: str
@@ -461,6 +466,7 @@ class ApplicationRecord:
     pause_s: Count = 0
     leaving: Cause | None = None
     jobs: tuple[JobRecord, ...] = ()
+    prepared: tuple[tuple[str, Defect], ...] = ()
 
     def job(self, namespec: str) -> JobRecord:
         """Return the record of one of its scheduled jobs, or an empty one."""
@@ -578,6 +584,67 @@ class RulesRecord:
 NO_STORED_RULES: Final = RulesRecord()
 
 
+class MarkReason(StrEnum):
+    """Why a host's definition of a group is not the cluster's release."""
+
+    #: A successful deployment has changed the group on other hosts.
+    MISSED = "missed"
+    #: A successful deployment has removed or renamed the group, so the host must not start it.
+    REMOVED = "removed"
+    #: The definition belongs to a deployment that was reverted.
+    REVERTED = "reverted"
+
+
+#: The kinds in the keys of a `ReleaseMark`. A host that has missed one release can fail another.
+MARK_KINDS: Final = ("reverted", "outdated")
+
+
+def mark_keys(group: str, host: str) -> list[Key]:
+    """Return the keys of the marks that a host's group can have, the more serious one first."""
+    return [(kind, group, host) for kind in MARK_KINDS]
+
+
+@immutable
+class ReleaseMark:
+    """The master's record that one definition of a group makes a host outdated.
+
+    Digests could confirm the guess of a password, so no message or query shows them.
+
+    Attributes:
+        number: of the deployment.
+        digest: of that definition, or '' until the host has reported it.
+        timestamp: of the deployment's end. A removal stops the runs of earlier generations.
+        replaced: some digests that other hosts had before the first deployment that it missed.
+        released: some digests that other hosts have had since the last one.
+        is_accepted: an operator has accepted the definition, so the host is not outdated.
+    """
+
+    group: NameOrEmpty
+    address: NameOrEmpty
+    number: Count
+    reason: MarkReason = MarkReason.MISSED
+    digest: NameOrEmpty = field(default="", repr=False)
+    timestamp: Count = 0
+    replaced: tuple[Name, ...] = field(default=(), repr=False)
+    released: tuple[Name, ...] = field(default=(), repr=False)
+    is_accepted: bool = False
+
+    @property
+    def key(self) -> Key:
+        reverted, outdated = mark_keys(self.group, self.address)
+        return reverted if self.reason is MarkReason.REVERTED else outdated
+
+    def names(self, digest: str | None) -> bool:
+        """Return whether the mark is about a host's definition; see `ReleaseMarks.digest_at`."""
+        if digest is None:
+            return False
+        if not digest:
+            return self.reason is not MarkReason.REVERTED
+        if not self.digest:
+            return digest not in self.released
+        return digest == self.digest
+
+
 @immutable
 class VoterRecord:
     """The stored list of the hosts that count for the quorum. Only the table's store writes it.
@@ -664,6 +731,7 @@ TableRecord = (
     | HostRecord
     | ClusterRecord
     | RulesRecord
+    | ReleaseMark
     | VoterRecord
     | DirectorRecord
     | Deletion

@@ -297,13 +297,24 @@ class Homes:
         if self._application.rule.distribution is Distribution.SINGLE_NODE:
             strategy = _BY_NODE.get(strategy, strategy)
 
-        # The strategy chooses among the places that omit the fewest programs.
+        # The strategy chooses among the ready places that omit the fewest programs.
+        places = self._most_ready({place: layouts[place] for place in places})
         most_programs = max(len(layouts[place]) for place in places)
         complete = [layouts[place] for place in places if len(layouts[place]) == most_programs]
         hosts = (min(layout.values()) for layout in complete)
         chosen = placement.best_host(self._vacated, strategy, hosts)
         assert chosen is not None, "each of the places has a program"
         return self.place_of(chosen)
+
+    def _most_ready(self, layouts: Mapping[str, Layout]) -> list[str]:
+        """Return the places whose hosts have the least drawback for the programs there."""
+        worst = dict.fromkeys(layouts, placement.Drawback.NONE)
+        for slot in self._slots:
+            for host, drawback in placement.drawbacks_of(self._application, slot).items():
+                place = self.place_of(host)
+                if layouts.get(place, {}).get(slot.namespec) == host:
+                    worst[place] = max(worst[place], drawback)
+        return placement.most_ready(worst)
 
     def _without_failed_homes(self, places: Collection[str]) -> list[str]:
         """Return the places that have not failed in the current pass, or else the last resort."""

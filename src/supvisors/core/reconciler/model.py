@@ -205,6 +205,7 @@ class Slot:
         is_omitted: its application does without it, because the home does not define it.
         lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
         update: its stage on the host of its run, unless that host is unavailable or drained.
+        outdated_hosts: those whose definition of its group is not the cluster's release.
     """
 
     namespec: str
@@ -231,6 +232,7 @@ class Slot:
     is_omitted: bool = False
     lacking: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     update: UpdateStage = UpdateStage.NONE
+    outdated_hosts: tuple[str, ...] = ()
 
     @property
     def key(self) -> Key:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable
-from enum import StrEnum
+from collections.abc import Collection, Iterable, Mapping
+from enum import IntEnum, StrEnum
 from typing import Final
 
 from supvisors.core.protocol.records import START_REQUESTS, Cause, CauseKind
@@ -18,7 +18,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.runs import has_rebooted
 from supvisors.domain.model import Distribution, StartingStrategy
-from supvisors.domain.runs import Phase
+from supvisors.domain.runs import Defect, Phase
 
 LOADING_MAX: Final = 100
 
@@ -54,6 +54,19 @@ class Obstacle(StrEnum):
     NOT_HOME = "not_home"
     #: The host would fit, and will probably be available in a moment.
     LATE = "late"
+
+
+class Drawback(IntEnum):
+    """Why a host is chosen only if no better one fits. A higher value is worse.
+
+    A drawback never moves a program, nor keeps it from its previous host, which may have its data.
+    """
+
+    NONE = 0
+    #: It would run an old release, which is usually better than none.
+    OUTDATED = 1
+    #: The start would probably fail.
+    UNFIT = 2
 
 
 def obstacle(
@@ -224,6 +237,28 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
     return min(names, key=lambda name: rank(cluster.host(name)), default=None)
 
 
+def drawbacks_of(application: Application, slot: Slot) -> dict[str, Drawback]:
+    """Return the hosts that are the last choice for a program, each with its worst drawback."""
+    drawbacks = dict.fromkeys(slot.outdated_hosts, Drawback.OUTDATED)
+    return drawbacks | dict.fromkeys(defects_of(application, slot), Drawback.UNFIT)
+
+
+def defects_of(application: Application, slot: Slot) -> dict[str, Defect]:
+    """Return what keeps a program from starting on each unfit host, according to that host."""
+    defects = {}
+    for host, report in slot.reports.items():
+        # The init job will create the file there, as it did on the host that has run the program.
+        if report.defect and (slot.namespec, report.defect) not in application.record.prepared:
+            defects[host] = report.defect
+    return defects
+
+
+def most_ready(drawbacks: Mapping[str, Drawback]) -> list[str]:
+    """Return the hosts or places that have the least drawback, in their given order."""
+    least = min(drawbacks.values(), default=Drawback.NONE)
+    return [name for name, drawback in drawbacks.items() if drawback is least]
+
+
 def host_for(
     cluster: Cluster,
     application: Application,
@@ -246,13 +281,7 @@ def host_for(
         if name in names and fits(name):
             return name
 
-    # A failover avoids the hosts that the program has left as UNHEALTHY, if it can, because they
-    # would not restart it for ten minutes.
-    fitting: Iterable[str] = filter(fits, names)
-    unhealthy_hosts = slot.assignment.unhealthy_hosts if slot.assignment is not None else ()
-    if unhealthy_hosts and cause.kind in _RECOVERIES:
-        fitting = [name for name in names if fits(name) and name not in unhealthy_hosts] or fitting
-
+    fitting = _first_choices(application, slot, cause, filter(fits, names))
     if chosen := best_host(cluster, strategy_of(cluster, application, cause), fitting):
         return chosen
 
@@ -262,6 +291,22 @@ def host_for(
     if cause.kind is CauseKind.DRAIN:
         return _drained_origin(cluster, slot, cause, failed_hosts)
     return None
+
+
+def _first_choices(
+    application: Application, slot: Slot, cause: Cause, hosts: Iterable[str]
+) -> Iterable[str]:
+    """Return those of the fitting hosts among which the starting strategy chooses."""
+    # A failover avoids the hosts that the program has left as UNHEALTHY, if it can, because they
+    # would not restart it for ten minutes.
+    unhealthy_hosts = slot.assignment.unhealthy_hosts if slot.assignment is not None else ()
+    if unhealthy_hosts and cause.kind in _RECOVERIES:
+        hosts = list(hosts)
+        hosts = [name for name in hosts if name not in unhealthy_hosts] or hosts
+
+    if drawbacks := drawbacks_of(application, slot):
+        return most_ready({name: drawbacks.get(name, Drawback.NONE) for name in hosts})
+    return hosts
 
 
 def _host_after_disturbance(cluster: Cluster, slot: Slot, cause: Cause) -> str:

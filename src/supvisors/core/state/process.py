@@ -401,4 +401,6 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         before is None or before.has_log,
         before.kind if before is not None else ProgramKind.SERVER,
         before.start_mode if before is not None else None,
+        digest=before.digest if before is not None else "",
+        floating_ip=before.floating_ip if before is not None else "",
     )

@@ -457,15 +457,19 @@ class ProcessTable:
 
 def _normalised(info: ProcessInfo) -> ProcessInfo:
     """Return a process's state without a stale PID, sharing common values to save memory."""
-    group, cause, timing = _shared(info.group, info.why, info.timing)
+    group, cause, timing, digest = _shared(info.group, info.why, info.timing, info.digest)
     program = info.name if info.program == info.name else info.program
     pid = info.pid if info.state in SPAWNED_STATES else 0
-    return replace(info, group=group, pid=pid, why=cause, timing=timing, program=program)
+    return replace(
+        info, group=group, pid=pid, why=cause, timing=timing, program=program, digest=digest
+    )
 
 
 @lru_cache(maxsize=256)
-def _shared(group: str, cause: ProcessCause, timing: Timing) -> tuple[str, ProcessCause, Timing]:
-    return group, cause, timing
+def _shared(
+    group: str, cause: ProcessCause, timing: Timing, digest: str
+) -> tuple[str, ProcessCause, Timing, str]:
+    return group, cause, timing, digest
 
 
 def in_order(processes: Iterable[Process]) -> list[Process]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import re
 from typing import Final
 
@@ -21,3 +22,15 @@ def kind_of(config: ProcessConfig) -> ProgramKind:
     if may_exit_at_once or not config.autorestart:
         return ProgramKind.ONE_SHOT
     return ProgramKind.SERVER
+
+
+def floating_ip_of(config: ProcessConfig) -> str:
+    """Return the IP address that a program holds with `supvisors-ip`, or ''."""
+    command = config.command or ""
+    found = _FLOATING_IP.search(command)
+    if found is None:
+        return ""
+    try:
+        return str(ipaddress.ip_interface(command[found.end() :].split()[0].strip("'\"")).ip)
+    except (IndexError, ValueError):
+        return ""

@@ -16,7 +16,8 @@ from supervisor.states import ProcessStates
 
 from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config.config_hook import index_of, section_of
-from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.config.definitions import digest_of
+from supvisors.plugin.config.program_kind import floating_ip_of, kind_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import (
     ATTRIBUTE,
@@ -72,6 +73,8 @@ class Tap:
         self._supervisord: Supervisor  # set by `subscribe`
         self._wakeups: Wakeups | None = None
         self._groups: dict[str, dict[str, ProcessHooks]] = {}
+        #: By group, the digest of the definition that was recorded last.
+        self._digests: dict[str, str] = {}
         self._recorded_leaving: str | None = None
 
     def subscribe(self, supervisord: Supervisor) -> None:
@@ -90,6 +93,7 @@ class Tap:
         self._recorded_leaving = None
         was = self.processes()
         self._groups = {}
+        self._digests = {}
         for name, group in self._supervisord.process_groups.items():
             self._hook_group(name, group)
         self._tracker.programs.take_changes()  # each snapshot has all reports, and so has `reset`
@@ -146,13 +150,11 @@ class Tap:
 
     def processes(self) -> list[dict[str, Any]]:
         """Return the last recorded state of every process, in the form used by snapshots."""
-        return [
-            _process_frame(hooks) for group in self._groups.values() for hooks in group.values()
-        ]
+        return [frame for name in self._groups for frame in self.group(name)]
 
     def group(self, name: str) -> list[dict[str, Any]]:
         """Return the last recorded state of each process in a group."""
-        return [_process_frame(hooks) for hooks in self._groups[name].values()]
+        return [_process_frame(hooks, self._digests[name]) for hooks in self._groups[name].values()]
 
     # --- Supervisor's events ---------------------------------------------------------------
 
@@ -216,6 +218,7 @@ class Tap:
 
     def _on_group_removed(self, event: events.ProcessGroupRemovedEvent) -> None:
         was = self.group(event.group)
+        del self._digests[event.group]
         self._runs.remove(self._groups.pop(event.group).values())
         self._runs.load_checks(event.group)
         content = {"group": event.group, "was": was}
@@ -250,6 +253,7 @@ class Tap:
             self._wakeups.soon()
 
     def _hook_group(self, name: str, group: ProcessGroupBase) -> None:
+        self._digests[name] = digest_of(group.config)
         self._groups[name] = {
             process_name: self._hook(process) for process_name, process in group.processes.items()
         }
@@ -281,7 +285,7 @@ class Tap:
         return hooks
 
 
-def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
+def _process_frame(hooks: ProcessHooks, digest: str) -> dict[str, Any]:
     reported = hooks.reported
     config = hooks.process.config
     return {
@@ -302,6 +306,8 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "priority": max(-_PRIORITY_MAX, min(int(config.priority), _PRIORITY_MAX)),
         "kind": kind_of(config),
         "start_mode": start_mode_of(config),
+        "digest": digest,
+        "floating_ip": floating_ip_of(config),
     }
 
 

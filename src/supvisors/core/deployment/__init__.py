@@ -1,0 +1,1 @@
+"""Deployments (`supvisors cluster update`), and whether the standbys are ready for a failover."""

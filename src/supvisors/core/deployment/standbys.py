@@ -1,0 +1,249 @@
+"""Records, on the master, which hosts lack the release that a deployment has given the others.
+
+Templates make the definitions of a group differ between hosts, so unequal digests prove nothing.
+Only equal ones do: a host with another's new digest has the release, and a host with another's old
+digest has not received the file. `core/control_loop/marks.py` reads the records.
+
+Terms:
+
+    examined   The deployment has read the host's files, and found nothing to change in a group.
+    missed     The deployment has neither changed nor examined the host.
+    catch-up   A change on a host that was outdated. It is no new release for the other hosts.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.control_loop.marks import ReleaseMarks
+from supvisors.core.protocol.records import Deletion, MarkReason, ReleaseMark
+from supvisors.core.replication.table import Table
+from supvisors.core.shared import Shared
+from supvisors.domain.model import AddressState
+
+#: A mark has at most this many digests of other hosts, so that its size is constant.
+SAMPLES_MAX: Final = 3
+
+
+class _Change(NamedTuple):
+    """The digests of one host's group before and after a deployment; '' if the group is absent."""
+
+    old: str
+    new: str
+
+
+class Standbys:
+    """Writes and deletes the `ReleaseMark` records. Only call it while the table is writable."""
+
+    def __init__(
+        self, shared: Shared, table: Table, desired: DesiredStates, marks: ReleaseMarks
+    ) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._table = table
+        self._desired = desired
+        self._marks = marks
+
+    def record_deployment(
+        self,
+        number: int,
+        changes: Mapping[str, Sequence[tuple[str, str, str]]],
+        examined: Collection[str],
+    ) -> None:
+        """Mark the hosts that a successful deployment has left behind, and clear the others.
+
+        Args:
+            changes: for each host that has loaded the release, the name, the old digest and the new
+                digest of each changed group. The digest of an absent group is ''.
+            examined: the hosts whose files were read, and had nothing to change.
+        """
+        reached = {*changes, *examined}
+        by_group: defaultdict[str, dict[str, _Change]] = defaultdict(dict)
+        added: set[str] = set()
+        for host, groups in changes.items():
+            for group, old, new in groups:
+                by_group[group][host] = _Change(old, new)
+                if not old:
+                    added.add(group)
+
+        for group, by_host in sorted(by_group.items()):
+            template = ReleaseMark(
+                group,
+                address="",
+                number=number,
+                timestamp=self._desired.new_timestamp(),
+                replaced=_sample(change.old for change in by_host.values()),
+                released=_sample(change.new for change in by_host.values()),
+            )
+            if template.released:
+                self._record_release(template, by_host, reached)
+            else:
+                self._record_removal(template, by_host, reached, added)
+
+        for mark in self._all_marks():
+            is_loaded = mark.address in by_group.get(mark.group, ())
+            is_settled = mark.reason is MarkReason.REVERTED and mark.address in reached
+            if is_loaded or is_settled:
+                self._write(mark, is_deleted=True)
+
+    def record_failed_release(self, number: int, host: str, digests: Mapping[str, str]) -> None:
+        """Record the definitions that a deployment has reverted, or would have loaded, on a host.
+
+        The host counts as outdated whenever it reports one of them, as after a reboot with the same
+        files. A later successful deployment that changes or examines the host deletes the marks.
+
+        Args:
+            digests: by group, that of the failed release. A group that it removed is ignored.
+        """
+        for group, digest in sorted(digests.items()):
+            if digest:
+                self._write(ReleaseMark(group, host, number, MarkReason.REVERTED, digest))
+
+    def accept(self, host: str, group: str = "") -> bool:
+        """Accept a host's definition of one group or of all; return whether any was outdated."""
+        groups = [name for name in self._marks.of_host(host) if group in ("", name)]
+        for name in groups:
+            digest = self._marks.digest_at(name, host)
+            for mark in self._marks.stored(name, host):
+                # The record stays, so that a later update of this host counts as a catch-up.
+                if mark.names(digest):
+                    self._write(replace(mark, is_accepted=True))
+        return bool(groups)
+
+    def identify_returned_hosts(self) -> None:
+        """Complete the marks of the hosts whose definitions were unknown during a deployment."""
+        for key in sorted(self._marks.unidentified):
+            mark = self._table.get(key)
+            if not isinstance(mark, ReleaseMark) or mark.digest:
+                continue
+            if not self._is_running(mark.address):
+                continue
+
+            digest = self._marks.digest_at(mark.group, mark.address)
+            if not mark.names(digest):
+                self._write(mark, is_deleted=True)
+            elif digest:
+                self._write(replace(mark, digest=digest))
+
+    def forget_removed_hosts(self) -> None:
+        """Delete the marks of the hosts that have left the cluster."""
+        for mark in self._all_marks():
+            if self._addresses.get(mark.address) is None:
+                self._write(mark, is_deleted=True)
+
+    # --- one group of a deployment ---------------------------------------------------------
+
+    def _record_release(
+        self, template: ReleaseMark, changes: Mapping[str, _Change], reached: Collection[str]
+    ) -> None:
+        """Update the marks for a group that some hosts have added or changed."""
+        group = template.group
+        new_digests = {change.new for change in changes.values()} - {""}
+
+        # A host that adds the group becomes one more standby, which outdates no other host.
+        old_digests = {
+            change.old
+            for host, change in changes.items()
+            if change.old and change.new and not self._was_outdated(group, host, change.old)
+        }
+
+        for host, digest in self._other_holders(group, changes).items():
+            mark = self._missed_mark(group, host, digest)
+
+            # It has the release. That includes a canary that was taken back.
+            is_taken_back = mark is not None and not new_digests.isdisjoint(mark.replaced)
+            if digest in new_digests or is_taken_back:
+                if mark is not None:
+                    self._write(mark, is_deleted=True)
+                continue
+
+            # The group is back in the cluster, so this host may start it again.
+            if mark is not None and mark.reason is MarkReason.REMOVED:
+                mark = replace(mark, reason=MarkReason.MISSED)
+                self._write(mark)
+
+            has_missed = bool(old_digests) and host not in reached
+            if has_missed or digest in old_digests:
+                replaced = mark.replaced if mark is not None else template.replaced
+                self._write(replace(template, address=host, digest=digest, replaced=replaced))
+
+    def _record_removal(
+        self,
+        template: ReleaseMark,
+        changes: Mapping[str, _Change],
+        reached: Collection[str],
+        added: Collection[str],
+    ) -> None:
+        """Update the marks for a group that some hosts have removed, and none has changed."""
+        group = template.group
+        holders = self._other_holders(group, changes)
+
+        # An operator has taken the group from one standby, and the other hosts keep it.
+        removers = [
+            h for h, change in changes.items() if not self._was_outdated(group, h, change.old)
+        ]
+        if len(removers) <= sum(map(self._is_running, holders)):
+            return
+
+        # Or from all standbys. The host that runs the group must then still restart it.
+        is_kept = self._is_active(group) and not self._is_renamed(group, added)
+        for host, digest in holders.items():
+            mark = replace(template, address=host, digest=digest)
+            if not is_kept:
+                self._write(replace(mark, reason=MarkReason.REMOVED))
+            elif host not in reached:
+                self._write(mark)
+
+    def _other_holders(self, group: str, changed: Collection[str]) -> dict[str, str]:
+        """Return the digest of each unchanged host that may have a group, or '' if unknown."""
+        holders = {}
+        for process in self._processes.members(group):
+            holders.update({host.name: info.digest for host, info in process.infos.items()})
+
+        # A host that has been off since this agent started may have any group.
+        for host in self._addresses:
+            if host.name in holders or self._is_running(host.name):
+                continue
+            if not any(each.infos[host].digest for each in self._processes.known_to(host)):
+                holders[host.name] = ""
+
+        return {host: holders[host] for host in sorted(holders) if host not in changed}
+
+    def _missed_mark(self, group: str, host: str, digest: str) -> ReleaseMark | None:
+        """Return the mark of an earlier deployment that a host with this digest has missed."""
+        for mark in self._marks.stored(group, host):
+            if mark.reason is not MarkReason.REVERTED and mark.names(digest):
+                return mark
+        return None
+
+    def _was_outdated(self, group: str, host: str, digest: str) -> bool:
+        return any(mark.names(digest) for mark in self._marks.stored(group, host))
+
+    def _is_running(self, host: str) -> bool:
+        address = self._addresses.get(host)
+        return address is not None and address.state is AddressState.RUNNING
+
+    def _is_active(self, group: str) -> bool:
+        return any(process.awake for process in self._processes.members(group))
+
+    def _is_renamed(self, group: str, added: Iterable[str]) -> bool:
+        """Return whether a group that the deployment has added shares a program with a group."""
+        names = {process.name for process in self._processes.members(group)}
+        return any(each.name in names for name in added for each in self._processes.members(name))
+
+    # --- the table -------------------------------------------------------------------------
+
+    def _all_marks(self) -> list[ReleaseMark]:
+        return [record for record in self._table if isinstance(record, ReleaseMark)]
+
+    def _write(self, mark: ReleaseMark, *, is_deleted: bool = False) -> None:
+        self._table.write(Deletion(mark.key) if is_deleted else mark)
+        self._marks.note_change(mark.group, mark.address)
+
+
+def _sample(digests: Iterable[str]) -> tuple[str, ...]:
+    return tuple(sorted(set(digests) - {""})[:SAMPLES_MAX])
