@@ -7,7 +7,7 @@ from supervisor.loggers import Logger
 from supervisor.poller import Poller
 from supervisor.process import ProcessGroupBase, Subprocess
 
-from supvisors.domain.runs import StartMode
+from supvisors.domain.runs import LoadedRules, StartMode
 from supvisors.domain.sections import LoadedChecks, Section, UnreadOption
 from supvisors.plugin.config.config_hook import ExpandedOptions
 from supvisors.supervision.dispatcher import SocketMap
@@ -63,6 +63,7 @@ class ProcessConfig:
     supvisors_process_num: int
     supvisors_index: int
     supvisors_start_mode: StartMode
+    supvisors_loaded_rules: LoadedRules
     supvisors_loaded_checks: LoadedChecks
     def __init__(self, options: ServerOptions, **params: object) -> None: ...
     def make_process(self, group: ProcessGroupBase | None = None) -> Subprocess: ...

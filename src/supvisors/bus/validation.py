@@ -73,6 +73,7 @@ from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
+    LOADED_ENTRIES_MAX,
     PROGRAMS_MAX,
     REPORTS_MAX,
     SELF_FENCE_MAX_S,
@@ -490,6 +491,9 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
             check_process_names("a group or process name", process.group, process.name)
             check_texts(process.program, process.floating_ip)
             check_names("the digest of a group", process.digest or "unknown")
+            if (rules := process.rules) is not None:
+                check_range(len(rules.requires), maximum=LOADED_ENTRIES_MAX)
+                check_texts(*rules.requires, rules.schedule, rules.timezone)
             _check_cause(process.why)
             _check_expected(process.state, process.expected)
             _check_exit(process.exit)

@@ -555,12 +555,14 @@ class Core:
     def has_unmet_requires(self, namespec: str) -> bool:
         """Return whether a local program's `requires` is unmet, so that no liveness failure counts.
 
-        A member has the master's last answer, and only for the programs that have a liveness check
-        or a memory limit.
+        A member has the master's last answer, and only for the programs that may have a liveness
+        check or a memory limit.
         """
         if self._member is not None:
             return namespec in self._member.unmet_requires
-        return self._orchestrator.control_loop.requirements.is_unmet(namespec)
+        return self._orchestrator.control_loop.requirements.is_unmet(
+            namespec, self._addresses.local.name
+        )
 
     def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
         """Return the cluster and the applications that the master would pass to `reconcile()`.

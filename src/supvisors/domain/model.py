@@ -12,7 +12,7 @@ from enum import IntEnum, StrEnum
 from typing import Final
 
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import BY_NOTHING, ProcessCause, ProgramKind, StartMode
+from supvisors.domain.runs import BY_NOTHING, LoadedRules, ProcessCause, ProgramKind, StartMode
 
 # The plugin needs these types and cannot import this module. Clients import all states from here.
 from supvisors.domain.runs import CauseCode as CauseCode
@@ -243,6 +243,7 @@ class ProcessInfo:
         digest: identifies the loaded definition of its group, or is '' if that is not known. It
             could confirm the guess of a password, so no message or query shows it.
         floating_ip: the floating address that it holds while it runs, or ''.
+        rules: None if only the cluster's rules apply, as for an application with XML rules.
     """
 
     group: str
@@ -263,6 +264,7 @@ class ProcessInfo:
     start_mode: StartMode | None = None
     digest: str = field(default="", repr=False)
     floating_ip: str = ""
+    rules: LoadedRules | None = None
 
     @property
     def namespec(self) -> str:

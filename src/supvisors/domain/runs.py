@@ -52,6 +52,21 @@ class StartMode(StrEnum):
     SCHEDULED = "scheduled"
 
 
+@immutable
+class LoadedRules:
+    """The options of a loaded section that override the cluster's rules on that host.
+
+    Attributes:
+        requires: its entries and those of its group, with each `:name` completed to a namespec.
+            Other entries do not delay a start on that host.
+        schedule, timezone: as written, so they may be invalid.
+    """
+
+    requires: tuple[str, ...] = ()
+    schedule: str = ""
+    timezone: str = "UTC"
+
+
 class Origin(StrEnum):
     """Who or what started a run of a program."""
 
@@ -238,6 +253,8 @@ CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST}
 PROGRAMS_MAX: Final = 10_000
 #: How many programs one host may report, which includes removed ones.
 REPORTS_MAX: Final = 2 * PROGRAMS_MAX
+#: How many entries `LoadedRules.requires` may have.
+LOADED_ENTRIES_MAX: Final = 32
 #: How many ended runs one heartbeat or probe response may list.
 ENDED_RUNS_MAX: Final = 20
 #: How long a supervisord has to acknowledge a command, from when its agent has sent it.

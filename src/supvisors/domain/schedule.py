@@ -39,6 +39,14 @@ def next_due_s(expression: str, timezone: str, after_s: int) -> int:
     return next(due_times_s(expression, timezone, after_s), 0)
 
 
+def is_valid_schedule(expression: str, timezone: str) -> bool:
+    """Return whether a job would ever be due, and at the same time under every master."""
+    try:
+        return timezone != "localtime" and next_due_s(expression, timezone, 0) > 0
+    except ValueError:
+        return False
+
+
 def time_text(time_s: int) -> str:
     """Return a POSIX time as in `2027-01-31 02:30 UTC`."""
     return datetime.fromtimestamp(time_s, UTC).strftime("%Y-%m-%d %H:%M UTC")

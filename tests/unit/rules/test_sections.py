@@ -11,9 +11,9 @@ from supvisors.cli.setup.health_checks import section_check_errors
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.config import ConfigError
 from supvisors.domain.model import ProcessInfo, ProcessState
-from supvisors.domain.runs import ProgramKind, StartMode
+from supvisors.domain.runs import LoadedRules, ProgramKind, StartMode
 from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS
-from supvisors.plugin.config.rule_sections import checks_of
+from supvisors.plugin.config.rule_sections import checks_of, loaded_rules_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.checks import CHECK_ELEMENTS
@@ -219,6 +219,15 @@ def test_only_xml_rules_add_checks_to_those_of_a_section(
     assert rule.readiness is not None
     assert rule.readiness.target == "localhost:81"
     assert (rule.liveness is not None) is keeps_liveness
+
+
+def test_the_loaded_rules_have_the_entries_of_the_group_too(tmp_path: Path) -> None:
+    text = shop("requires = store", "requires = :db, mail:queue\nschedule = 0  0 * * *")
+    assert loaded_rules_of(read(tmp_path, text).configs["shop:web"]) == LoadedRules(
+        ("mail:queue", "shop:db", "store"), "0 0 * * *"
+    )
+    with_model = shop(web="reference = small")
+    assert loaded_rules_of(read(tmp_path, with_model).configs["shop:web"]) is None
 
 
 def test_the_options_of_other_plugins_are_allowed(tmp_path: Path) -> None:

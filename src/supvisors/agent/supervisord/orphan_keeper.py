@@ -452,5 +452,6 @@ class OrphanKeeper:
             has_log=before.has_log,
             kind=before.kind,
             start_mode=before.start_mode,
+            rules=before.rules,
         )
         self._handle_input(change)

@@ -34,7 +34,14 @@ from supvisors.domain.model import (
     Timing,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport, StartMode
+from supvisors.domain.runs import (
+    LOADED_ENTRIES_MAX,
+    LoadedRules,
+    ProcessCause,
+    ProgramKind,
+    ProgramReport,
+    StartMode,
+)
 from supvisors.domain.sections import GroupSections, LoadedChecks, UnreadOption
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
@@ -76,6 +83,7 @@ class ProcessFrame(msgspec.Struct):
     start_mode: StartMode | None = None
     digest: str = ""
     floating_ip: str = ""
+    rules: LoadedRules | None = None
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -381,6 +389,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         start_mode=after.start_mode if after is not None else None,
         digest=after.digest if after is not None else "",
         floating_ip=after.floating_ip if after is not None else "",
+        rules=after.rules if after is not None else None,
     )
 
 
@@ -408,7 +417,16 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         start_mode=frame.start_mode,
         digest=frame.digest,
         floating_ip=frame.floating_ip,
+        rules=_rules(frame.rules),
     )
+
+
+def _rules(rules: LoadedRules | None) -> LoadedRules | None:
+    """Return None for options that are too long, because other hosts would reject the process."""
+    if rules is None or len(rules.requires) > LOADED_ENTRIES_MAX:
+        return None
+    texts = (*rules.requires, rules.schedule, rules.timezone)
+    return rules if max(map(len, texts)) <= TEXT_LENGTH_MAX else None
 
 
 def _cause(cause: ProcessCause) -> ProcessCause:

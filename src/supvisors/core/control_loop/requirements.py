@@ -22,7 +22,7 @@ from supvisors.core.reconciler.requires import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.domain.model import ProcessState
+from supvisors.domain.model import ProcessRule, ProcessState
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import HealthState, Phase
 
@@ -82,7 +82,7 @@ class RequirementTracker:
             return
         self._has_new_dependents = True
         entries = entries_of(namespec, rule)
-        if rule.liveness is not None or rule.memory_limit_bytes:
+        if _may_be_watched(rule):
             self._guarding.update(entries)
         for name in map(application_of, entries):
             if name not in self._followed:
@@ -162,21 +162,26 @@ class RequirementTracker:
 
     # --- queries ---------------------------------------------------------------------------
 
-    def is_unmet(self, namespec: str) -> bool:
-        """Return whether any entry of a program is unmet."""
+    def _applies_on(self, namespec: str, entry: str, host: str) -> bool:
+        """Return False if a host has loaded a program's section without an entry of its rule."""
+        info = self._processes.info_at(namespec, host)
+        return info is None or info.rules is None or entry in info.rules.requires
+
+    def is_unmet(self, namespec: str, host: str) -> bool:
+        """Return whether any entry that a program has on a host is unmet."""
         entries = entries_of(namespec, self._processes.program_rule(namespec))
-        return any(self.index.of(entry) is not Standing.MET for entry in entries)
+        own = (entry for entry in entries if self._applies_on(namespec, entry, host))
+        return any(self.index.of(entry) is not Standing.MET for entry in own)
 
     def unmet_for_liveness(self, address: Address) -> tuple[str, ...]:
-        """Return a host's programs with a liveness check or memory limit, and an unmet entry."""
+        """Return a host's programs that may have a liveness check, and have an unmet entry."""
         if not self._guarding:
             return ()
 
         return tuple(
             process.namespec
             for process in self._processes.known_to(address)
-            if (process.rule.liveness is not None or process.rule.memory_limit_bytes)
-            and self.is_unmet(process.namespec)
+            if _may_be_watched(process.rule) and self.is_unmet(process.namespec, address.name)
         )
 
     def unknown_entry_warnings(self) -> Iterator[Notice]:
@@ -184,7 +189,9 @@ class RequirementTracker:
         for entry, dependents in self.index.dependents.items():
             if self._processes.find(entry) or self._processes.members(entry):
                 continue
-            if name := min(filter(self._processes.find, dependents), default=""):
+            if name := min(
+                (each for each in dependents if self._is_in_use(each, entry)), default=""
+            ):
                 sibling = self._processes.find(f"{application_of(name)}:{entry}")
                 fix = f"write :{entry}" if sibling else "add it to a host, or correct its name"
                 yield Notice(
@@ -195,6 +202,12 @@ class RequirementTracker:
                     entry,
                     f"process:{name}",
                 )
+
+    def _is_in_use(self, namespec: str, entry: str) -> bool:
+        """Return whether any host has a program with an entry."""
+        process = self._processes.find(namespec)
+        hosts = process.infos if process is not None else ()
+        return any(self._applies_on(namespec, entry, host.name) for host in hosts)
 
     def describe(self, entry: str) -> str:
         """Return a phrase for the state of an unmet entry, such as "is STOPPED"."""
@@ -234,3 +247,8 @@ def _is_due(outcome: SlotOutcome) -> bool:
         or status.reason in (Reason.REQUIREMENT, Reason.NOT_READY)
         or (run is not None and run.phase is Phase.PENDING)
     )
+
+
+def _may_be_watched(rule: ProcessRule) -> bool:
+    """Return whether a rule has a liveness check or memory limit, or a host may have its own."""
+    return rule.liveness is not None or bool(rule.memory_limit_bytes) or rule.has_failover

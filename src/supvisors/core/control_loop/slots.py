@@ -23,6 +23,7 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler.model import Cluster, Host, Slot
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -36,7 +37,7 @@ from supvisors.domain.model import (
     process_index,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport, StartMode, UpdateStage
+from supvisors.domain.runs import ACTIVE_PHASES, LoadedRules, ProgramReport, StartMode, UpdateStage
 
 
 def application_of(namespec: str) -> str:
@@ -218,6 +219,8 @@ class Slots:
 
         if not slot.rule.has_failover:
             return slot
+        if slot.rule.requires or slot.rule.schedule:
+            slot = replace(slot, other_rules=self._other_rules(slot))
         infos = chain([info], (self._processes.info_at(namespec, name) for name in candidates))
         # A host that is known only from the table has no details of the section.
         section = next((each for each in infos if each is not None and each.program), info)
@@ -236,6 +239,20 @@ class Slots:
             return slot
         slot = replace(slot, candidates=candidates)
         return slot if candidates else _kept_stopped(slot, CauseKind.GROUP_REMOVED)
+
+    def _other_rules(self, slot: Slot) -> dict[str, LoadedRules]:
+        """Return `Slot.other_rules`, which is empty while all hosts have the current release."""
+        entries = set(entries_of(slot.namespec, slot.rule))
+        schedule = slot.rule.schedule, slot.rule.timezone
+
+        found = {}
+        for host in slot.candidates:
+            info = self._processes.info_at(slot.namespec, host)
+            if info is None or (rules := info.rules) is None:
+                continue
+            if not entries.issubset(rules.requires) or (rules.schedule, rules.timezone) != schedule:
+                found[host] = rules
+        return found
 
     def _with_update(self, slot: Slot) -> Slot:
         """Add the effect of a `cluster update` on the host of a program's run."""

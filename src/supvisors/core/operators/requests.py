@@ -741,11 +741,13 @@ class Requests:
         requirements = self._control_loop.requirements
         keys = {key for record in records if record.generation for key in self._keys_of(record)}
         slots = (self._slots.slot(key, records) for key in sorted(keys))
-        started = {slot.namespec: slot.rule for slot in slots if _is_started_at(slot, timestamp)}
-        for name, rule in started.items():
-            for entry in entries_of(name, rule):
+        started = {slot.namespec: slot for slot in slots if _is_started_at(slot, timestamp)}
+        for name, slot in started.items():
+            for entry in entries_of(name, slot.rule):
                 if requirements.index.of(entry) is not Standing.DOWN:
                     continue
+                if any(entry not in rules.requires for rules in slot.other_rules.values()):
+                    continue  # it may start on a host whose release does not need the entry
                 down = set(requirements.index.deciding(entry))
                 if not down or not down <= started.keys():
                     text = rejections.unmet_requirement(name, entry, requirements.describe(entry))

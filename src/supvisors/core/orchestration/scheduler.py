@@ -23,13 +23,14 @@ from supvisors.core.protocol.records import (
     Key,
     RunRecord,
 )
+from supvisors.core.reconciler.loaded_rules import loaded_schedule
 from supvisors.core.reconciler.model import IN_PROGRESS, Slot, SlotOutcome, State
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.view import JobStatus
 from supvisors.domain.immutable import replace
 from supvisors.domain.runs import Phase
-from supvisors.domain.schedule import due_times_s, next_due_s, time_text
+from supvisors.domain.schedule import due_times_s, is_valid_schedule, next_due_s, time_text
 
 #: After a long outage, one tick examines at most this many due times of a job.
 TIMES_PER_TICK_MAX: Final = 2000
@@ -105,7 +106,18 @@ class Scheduler:
 
     def _jobs(self) -> list[Slot]:
         outcomes = filter(None, map(self._loop.get, sorted(self._keys)))
-        return [each.slot for each in outcomes if each.slot.candidates or each.slot.live_runs]
+        slots = (each.slot for each in outcomes if each.slot.candidates or each.slot.live_runs)
+        return list(map(self._with_loaded_schedule, slots))
+
+    def _with_loaded_schedule(self, slot: Slot) -> Slot:
+        """Return a job with the schedule that its host has loaded, if that one is valid."""
+        if not slot.other_rules:
+            return slot
+        loaded = loaded_schedule(self._slots.cluster(may_act=False), slot)
+        if loaded is None or not is_valid_schedule(*loaded):
+            return slot
+        schedule, timezone = loaded
+        return replace(slot, rule=replace(slot.rule, schedule=schedule, timezone=timezone))
 
     def _is_stopped(self, slot: Slot) -> bool:
         """Return whether an operator has stopped a job, or all services of its application."""

@@ -24,6 +24,8 @@ questions that several steps ask:
     homes.py       Which host or node fits this colocated application?
     moves.py       Must this program, or this application, leave its host?
 
+`loaded_rules.py` applies the `requires` and `schedule` of a host that has another release.
+
 The cluster:
 
     agent        The Supvisors process of a host, which reports what its supervisord runs.

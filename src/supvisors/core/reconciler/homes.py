@@ -21,6 +21,7 @@ from typing import Final
 from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler import placement
 from supvisors.core.reconciler.attempts import hosts_to_avoid
+from supvisors.core.reconciler.loaded_rules import is_of_other_release
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.runs import is_superseded
 from supvisors.domain.immutable import replace
@@ -217,6 +218,8 @@ class Homes:
                 continue
             if slot.desired.is_unwanted or not self._is_needed(slot, defined_pools):
                 omitted.add(slot.namespec)
+            elif is_of_other_release(slot, self._slots, hosts):
+                omitted.add(slot.namespec)  # a standby takes over with the release that it has
         return omitted
 
     def _is_needed(self, slot: Slot, defined_pools: Collection[str]) -> bool:

@@ -31,6 +31,7 @@ from supvisors.domain.runs import (
     STABLE_S,
     Disturbance,
     HealthState,
+    LoadedRules,
     Phase,
     ProgramKind,
     ProgramReport,
@@ -188,6 +189,7 @@ class Slot:
         stop_wait_s: Supervisor's `stopwaitsecs`; with `self_fence`, the longest on any host.
         started_ms: during a conflict, when each host's copy started, on a common clock.
         unmet: the entries of its `requires` that are not met.
+        other_rules: by host, the loaded options if their `requires` or schedule differ from `rule`.
         requires_depth: higher than that of the programs of its application that it requires.
         home: the hosts to which `reconcile()` has restricted a program of a colocated application.
             These are the hosts of `ApplicationRecord.home`, or of the next home. It is empty if the
@@ -233,6 +235,7 @@ class Slot:
     lacking: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     update: UpdateStage = UpdateStage.NONE
     outdated_hosts: tuple[str, ...] = ()
+    other_rules: Mapping[str, LoadedRules] = field(default_factory=dict)
 
     @property
     def key(self) -> Key:

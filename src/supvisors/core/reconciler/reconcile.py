@@ -27,6 +27,7 @@ from supvisors.core.reconciler import (
 )
 from supvisors.core.reconciler.apart import Occupancy
 from supvisors.core.reconciler.draft import Draft
+from supvisors.core.reconciler.loaded_rules import with_loaded_requires
 from supvisors.core.reconciler.model import Application, Cluster, Result, Slot
 from supvisors.core.reconciler.moves import Moves
 from supvisors.core.reconciler.observe import observe
@@ -82,10 +83,12 @@ def _first_draft(cluster: Cluster, application: Application, slots: Iterable[Slo
     draft = Draft(cluster, application)
 
     if not application.rule.is_colocated:
+        observed = [with_loaded_requires(cluster, slot) for slot in observed]
         draft.assess(map(Occupancy(cluster, observed).apply, observed))
         return draft
 
-    draft.assess(colocation.confine(cluster, application, observed))
+    confined = colocation.confine(cluster, application, observed)
+    draft.assess([with_loaded_requires(cluster, slot) for slot in confined])
     moves = Moves(cluster, application, draft.outcomes)
     draft.put(*moves.home_leaving_outcomes(), *moves.slow_program_outcomes())
     return draft
@@ -106,7 +109,7 @@ def _apply_halts_and_rounds(draft: Draft) -> Draft:
     for before, slot in zip(application.slots, draft.slots, strict=True):
         if slot.run is not None and rounds.is_autostarted(before, slot):
             slot = slot.with_run(replace(slot.run, round=record.round))
-        slots.append(slot)
+        slots.append(replace(slot, unmet=before.unmet))
 
     # The new round supersedes runs and may choose another home, so every status may change.
     draft = _first_draft(cluster, replace(application, record=record), slots)

@@ -403,4 +403,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         before.start_mode if before is not None else None,
         digest=before.digest if before is not None else "",
         floating_ip=before.floating_ip if before is not None else "",
+        rules=before.rules if before is not None else None,
     )

@@ -52,6 +52,7 @@ from supvisors.domain.runs import (
     PROGRAMS_MAX,
     REPORTS_MAX,
     CauseCode,
+    LoadedRules,
     ProcessCause,
     ProgramReport,
 )
@@ -461,7 +462,14 @@ def _normalised(info: ProcessInfo) -> ProcessInfo:
     program = info.name if info.program == info.name else info.program
     pid = info.pid if info.state in SPAWNED_STATES else 0
     return replace(
-        info, group=group, pid=pid, why=cause, timing=timing, program=program, digest=digest
+        info,
+        group=group,
+        pid=pid,
+        why=cause,
+        timing=timing,
+        program=program,
+        digest=digest,
+        rules=_shared_rules(info.rules),
     )
 
 
@@ -470,6 +478,11 @@ def _shared(
     group: str, cause: ProcessCause, timing: Timing, digest: str
 ) -> tuple[str, ProcessCause, Timing, str]:
     return group, cause, timing, digest
+
+
+@lru_cache(maxsize=256)
+def _shared_rules(rules: LoadedRules | None) -> LoadedRules | None:
+    return rules
 
 
 def in_order(processes: Iterable[Process]) -> list[Process]:

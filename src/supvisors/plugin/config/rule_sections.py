@@ -17,6 +17,7 @@ from typing import Final
 
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
+from supvisors.domain.runs import LoadedRules
 from supvisors.domain.sections import (
     ADDRESS_PROCESS,
     CHECK_OPTIONS,
@@ -49,6 +50,11 @@ def sections_of(group_config: ProcessGroupConfig | None) -> tuple[Section, ...]:
 def checks_of(config: ProcessConfig) -> LoadedChecks:
     """Return the health checks in the section that defines a process."""
     return getattr(config, "supvisors_loaded_checks", NO_LOADED_CHECKS)
+
+
+def loaded_rules_of(config: ProcessConfig) -> LoadedRules | None:
+    """Return the options that the master needs, or None if only the cluster's rules apply."""
+    return getattr(config, "supvisors_loaded_rules", None)
 
 
 def check_sections_of(group_config: ProcessGroupConfig) -> tuple[Section, ...]:
@@ -101,8 +107,27 @@ def attach_sections(
             _add_address(options, group, [*python, "-m", "supvisors.floating_ip", *value.split()])
         first = first._replace(kinds={each.name: kind_of(each) for each in group.process_configs})
         group.supvisors_sections = first, *(each for each in others if each.options)
+        _attach_loaded_rules(group)
 
     return list(itertools.islice(reader.unread_options(), UNREAD_OPTIONS_MAX))
+
+
+def _attach_loaded_rules(group: ProcessGroupConfig) -> None:
+    sections = sections_of(group)
+    by_header = {section.header: section.options for section in sections}
+    shared, _ = sections[0].options.get("requires", ("", 0))
+
+    for config in group.process_configs:
+        options = by_header.get(config.supvisors_section, {})
+        values = {name: " ".join(value.split()) for name, (value, _) in options.items()}
+        if "reference" in values:
+            continue  # a model in the XML rules may have further options
+
+        written = (each.strip() for each in f"{shared},{values.get('requires', '')}".split(","))
+        entries = {group.name + each if each.startswith(":") else each for each in written if each}
+        config.supvisors_loaded_rules = LoadedRules(
+            tuple(sorted(entries)), values.get("schedule", ""), values.get("timezone", "UTC")
+        )
 
 
 class _SectionReader:

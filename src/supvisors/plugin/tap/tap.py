@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from supervisor import events
@@ -18,6 +19,7 @@ from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config.config_hook import index_of, section_of
 from supvisors.plugin.config.definitions import digest_of
 from supvisors.plugin.config.program_kind import floating_ip_of, kind_of
+from supvisors.plugin.config.rule_sections import loaded_rules_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import (
     ATTRIBUTE,
@@ -288,6 +290,7 @@ class Tap:
 def _process_frame(hooks: ProcessHooks, digest: str) -> dict[str, Any]:
     reported = hooks.reported
     config = hooks.process.config
+    rules = loaded_rules_of(config)
     return {
         "group": hooks.group,
         "name": hooks.name,
@@ -308,6 +311,7 @@ def _process_frame(hooks: ProcessHooks, digest: str) -> dict[str, Any]:
         "start_mode": start_mode_of(config),
         "digest": digest,
         "floating_ip": floating_ip_of(config),
+        "rules": rules and asdict(rules),
     }
 
 
