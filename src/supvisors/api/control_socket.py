@@ -85,6 +85,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     managed: tuple[str, ...] = ()
     copies: dict[str, Any] = {}
     application_copies: dict[str, Any] = {}
+    standbys: dict[str, Any] = {}
 
 
 class SummaryUpdate(msgspec.Struct, frozen=True, tag="summary"):

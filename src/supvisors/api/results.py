@@ -231,7 +231,43 @@ class JobBody(TypedDict):
     why: str
 
 
-class OverviewBody(AssessmentBody):
+class UnreadyHostBody(TypedDict):
+    """A host that is not a ready standby. `text` is a phrase that follows its name.
+
+    `reason` is unfit, outdated, no_quorum, down, drained, full, apart, lacks_programs or excluded.
+    Later versions may add reasons.
+    """
+
+    address: str
+    reason: str
+    text: str
+
+
+class StandbysBody(TypedDict):
+    """The hosts that could take over an application now, and the others.
+
+    Each list has at most 20 hosts, and its count includes those that it omits.
+    """
+
+    ready: list[str]
+    ready_count: int
+    others: list[UnreadyHostBody]
+    other_count: int
+
+
+class StandbysPart(TypedDict, total=False):
+    """The standbys of the applications with `failover` that should run, if there are any."""
+
+    standbys: dict[str, StandbysBody]
+
+
+class ExaminationBody(TypedDict):
+    """Whether a host has examined its programs, and has reported the result."""
+
+    is_finished: bool
+
+
+class OverviewBody(AssessmentBody, StandbysPart):
     """The keys that the status and the summary share."""
 
     master: str
@@ -530,8 +566,18 @@ class PlannedCommandBody(TypedDict):
     address: str
 
 
-class DryRunBody(TypedDict):
-    """The result of a dry run. `down` lists running processes that would no longer run anywhere."""
+class RisksPart(TypedDict, total=False):
+    """The programs that would start on an outdated or unfit host, if there are any."""
+
+    risks: list[str]
+
+
+class DryRunBody(RisksPart, StandbysPart):
+    """The result of a dry run. `down` lists running processes that would no longer run anywhere.
+
+    `risks` describes the starts on outdated or unfit hosts. For a drain or a loss, `standbys` has
+    those of the host's applications. Both are omitted if they would be empty.
+    """
 
     steps: list[PlannedCommandBody]
     down: list[str]

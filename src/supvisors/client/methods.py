@@ -134,6 +134,10 @@ class CommandMethods:
         """Move a host's managed programs to other hosts, and start no new ones on it."""
         self._call("drain", name, wait, is_slow=wait)
 
+    def examine_host(self, name: str) -> results.ExaminationBody:
+        """Make a host examine the executable, directory and user of its failover programs."""
+        return cast("results.ExaminationBody", self._call("examine_host", name))
+
     def undrain(self, name: str) -> None:
         """Allow programs to start on a drained host again."""
         self._call("undrain", name)
@@ -505,6 +509,7 @@ class AsyncCommandMethods:
     get_process_statistics = _async(CommandMethods.get_process_statistics)
     get_statistics_history = _async(CommandMethods.get_statistics_history)
     drain = _async(CommandMethods.drain)
+    examine_host = _async(CommandMethods.examine_host)
     undrain = _async(CommandMethods.undrain)
     fence = _async(CommandMethods.fence)
     unfence = _async(CommandMethods.unfence)

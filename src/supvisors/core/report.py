@@ -396,8 +396,17 @@ class SelfReport:
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             findings=tuple(findings),
             jobs=jobs,
+            standbys=() if is_member else views.standbys.statuses(self._indispensable_voters()),
             is_current=views.is_current,
         )
+
+    def _indispensable_voters(self) -> set[str]:
+        """Return the hosts after whose loss the others could not elect a master."""
+        quorum = self._coordinator.quorum
+        running = self._addresses.in_state(AddressState.RUNNING)
+        if running.count_in(quorum.voters) > quorum.size:
+            return set()
+        return {address.name for address in self._addresses.of(running & quorum.voters)}
 
     def _findings(self, intents: Sequence[Intent]) -> list[Finding]:
         """Return the findings about the cluster and its hosts, and then those about processes."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Final, Literal, NamedTuple
 
 from supvisors.core.findings import Finding
@@ -156,6 +157,7 @@ class ClusterView:
             Those in `addresses` are as old as the last publication.
         is_current: this agent has a master and that master's table.
         running: the number of RUNNING copies of processes, by application.
+        standbys: for each application with `failover` that should run. A member has none.
     """
 
     supvisors: SupvisorsStatus
@@ -191,11 +193,47 @@ class ClusterView:
     is_current: bool = False
     running: Mapping[str, int] = field(default_factory=dict)
     jobs: tuple[JobStatus, ...] = ()
+    standbys: tuple[StandbyStatus, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """The texts of `notices`."""
         return tuple(map(str, self.notices))
+
+
+class Unready(StrEnum):
+    """Why a host is not a ready standby of an application. The most useful to show come first."""
+
+    UNFIT = "unfit"
+    OUTDATED = "outdated"
+    NO_QUORUM = "no_quorum"
+    DOWN = "down"
+    DRAINED = "drained"
+    FULL = "full"
+    APART = "apart"
+    LACKS_PROGRAMS = "lacks_programs"
+    EXCLUDED = "excluded"
+
+
+class UnreadyHost(NamedTuple):
+    """A host that is not a ready standby. `text` is a phrase that follows its name."""
+
+    address: str
+    reason: Unready
+    text: str
+
+
+class StandbyStatus(NamedTuple):
+    """The hosts that could take over an application now, and the others, without its own.
+
+    The lists have a maximum length, and the counts include the hosts that they omit.
+    """
+
+    application: str
+    ready: tuple[str, ...]
+    ready_count: int
+    others: tuple[UnreadyHost, ...]
+    other_count: int
 
 
 @dataclass(frozen=True, slots=True)

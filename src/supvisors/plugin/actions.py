@@ -55,6 +55,7 @@ class SupervisorActions:
     Args:
         soon: makes supervisord run its next loop iteration without waiting.
         handle_probe: configures the liveness probe port; see `ProbePort.configure`.
+        examine: see `Fitness.refresh`.
     """
 
     def __init__(
@@ -64,6 +65,7 @@ class SupervisorActions:
         handle_probe: Callable[[str, str, int], str],
         update: GroupUpdate,
         runs: RunControl,
+        examine: Callable[[], bool],
     ) -> None:
         self._runs = runs
         self._tracker = runs.tracker
@@ -81,6 +83,7 @@ class SupervisorActions:
             "renew": self._renew,
             "signal": self._signal,
             "tail": self._tail,
+            "examine": lambda: json.dumps({"is_finished": examine()}),
             "execution": self._describe_execution,
             "check": self._record_check,
             "evidence": self._record_evidence,

@@ -19,6 +19,7 @@ from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.config import config_hook
 from supvisors.plugin.config.own_instance import own_instance
 from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.control.fitness import Fitness
 from supvisors.plugin.control.process_hooks import hooks_of, monotonic_ns
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
@@ -37,6 +38,7 @@ from supvisors.plugin.tap.runtime_directory import RuntimeDirectory
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.update.group_update import GroupUpdate
+from supvisors.supervision import fence_guard
 from supvisors.supervision.dispatcher import SocketMap
 from supvisors.supervision.liveness_probe import ProbePort
 from supvisors.supervision.run_json import instructions_from_json, report_to_json
@@ -72,6 +74,7 @@ class Assembly:
             self._pid_table.usable_directory,
             self._forward_trigger,
         )
+        self._fitness = Fitness(guard, self.runs.tracker, fence_guard.now_s)
         self._orphans = Takeover(guard, self._pid_table, self.runs.tracker)
         self._tap = Tap(
             guard, self.runs, self._admit_spawn, self._orphans.changed, self._send_newest
@@ -138,13 +141,19 @@ class Assembly:
         wakeups = Wakeups(self._guard, self._has_stopped_group)
         self._update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
         self._actions = SupervisorActions(
-            supervisord, wakeups.soon, self._configure_probes, self._update, self.runs
+            supervisord,
+            wakeups.soon,
+            self._configure_probes,
+            self._update,
+            self.runs,
+            self._fitness.refresh,
         )
 
         self._guard.wrap(self.runs.begin, None)(supervisord, wakeups)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._guard.wrap(self._inherit_probe_endpoint, None)()
         self._tap.begin(wakeups)
+        self._guard.wrap(self._fitness.begin, None)(supervisord)
         wakeups.soon()  # Otherwise the first poll delays all starts by a second.
         self._guard.wrap(self._orphans.watch, None)(socket_map, self._probe_port.poll)
 
@@ -281,6 +290,7 @@ class Assembly:
     def _on_tick(self, _event: events.Tick5Event) -> None:
         self._probe_port.poll()
         self._repair_files()
+        self._fitness.poll()
 
     def _repair_files(self) -> None:
         for part in (self._directory, self._pid_table, self._probe_file):
@@ -291,6 +301,7 @@ class Assembly:
         self._guard.wrap(self._probe_port.close, None)(reloads=not is_last)
         self._guard.wrap(wakeups.close, None)()
         self._tap.end()
+        self._guard.wrap(self._fitness.end, None)()
         if self._update is not None:
             self._guard.wrap(self._update.comparison.close, None)()
         self._guard.wrap(self.runs.end, None)(is_last=is_last)
@@ -353,6 +364,7 @@ class Assembly:
                 self._program.mark_serving()
             case "instructions":
                 self.runs.instruct(instructions_from_json(line["instructions"]))
+                self._fitness.follow_rules()
 
     def _has_stopped_group(self) -> bool:
         """Return whether a shutdown or reload can advance to the next group without waiting.

@@ -34,12 +34,15 @@ _RUN_FIELDS: Final = tuple(field.name for field in fields(Run))
 def report_to_json(report: ProgramReport) -> dict[str, Any]:
     """Convert the report on a program's last run to a JSON object, faster than `asdict`."""
     run = report.run
-    return {
+    content = {
         "namespec": report.namespec,
         "highest_run_id": report.highest_run_id,
         "run": run and {name: getattr(run, name) for name in _RUN_FIELDS},
         "update": report.update,
     }
+    if report.defect or report.prepared:
+        content |= {"defect": report.defect, "prepared": report.prepared}
+    return content
 
 
 def run_from_json(content: Any) -> Run:

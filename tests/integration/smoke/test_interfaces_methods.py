@@ -311,6 +311,7 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
     tried_here |= {"get_backup", "restore_backup"}  # tests/integration/storage/test_backup.py
     tried_here.add("update_rules")  # tests/integration/rules/test_rule_options.py
     tried_here.add("accept_outdated")  # tests/integration/commands/test_interfaces_errors.py
+    tried_here.add("examine_host")  # tests/integration/failover/test_unfit_standby.py
     tried_here.add("scale")  # tests/integration/control/test_scale.py
     tried_here.add("recover_quorum")  # tests/integration/storage/test_recovery.py
     # tests/unit/cli/top/test_same_outcome.py

@@ -21,9 +21,12 @@ Answer = Any
 _DB = {"application_name": "web", "process_name": "db"}
 _FRONT = {"application_name": "web", "process_name": "front"}
 _RULE = {"managed": True, "start_sequence": 1, "wait_exit": False}
+_NO_STEPS: dict[str, list[str]] = {"steps": [], "down": [], "problems": [], "notes": []}
 #: By default, every group is an application with a start sequence.
 _USUAL_ANSWERS: dict[str, Answer] = {
     "get_plans": [],
+    "plan_drain": _NO_STEPS,
+    "plan_on_host": _NO_STEPS,
     "stop_programs": lambda name, *_: {"message": f"{name} is stopped", "notes": []},
     "get_summary": {"address": "alpha"},
     "get_process_facts": [],

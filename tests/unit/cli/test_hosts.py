@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -35,7 +36,32 @@ def test_drain_calls_the_agent_and_prints_the_result(
         assert capsys.readouterr().out == message
         drain("beta", no_wait=not wait, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "drain", "result": True}
-    assert stub.asked == [("drain", "beta", wait)] * 2
+    assert stub.asked == [("plan_drain", "beta"), ("drain", "beta", wait)] * 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("is_terminal", "yes", "answer", "is_drained"),
+    [
+        (False, False, True, False),
+        (False, True, False, True),
+        (True, False, False, False),
+        (True, False, True, True),
+    ],
+)
+def test_drain_to_an_outdated_host_needs_confirmation(
+    is_terminal: bool, yes: bool, answer: bool, is_drained: bool, tmp_path: Path
+) -> None:
+    step = {"step": 2, "verb": "start", "namespec": "shop:web", "address": "gamma"}
+    plan = {"steps": [step], "down": [], "problems": [], "notes": [], "risks": ["it is outdated"]}
+    stub = Stub(plan_drain=plan, examine_host=refused("FAILED", "it runs an older version"))
+    with serving(stub, tmp_path) as conf, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys.stdin, "isatty", lambda: is_terminal)
+        patch.setattr(typer, "confirm", lambda _question: answer)
+        with suppress(CommandError):
+            drain("beta", yes=yes, conf=conf)
+    assert ("examine_host", "gamma") in stub.asked
+    assert (("drain", "beta", True) in stub.asked) is is_drained
 
 
 def test_undrain_prints_the_result_or_the_error(

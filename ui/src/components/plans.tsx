@@ -2,13 +2,14 @@
 import type { DryRun, Plan } from "../api/types";
 import { processes, revision } from "../state/cluster";
 import { formatList, formatNumber } from "../state/format";
+import { Standbys } from "./Standbys";
 
 const STEPS_MAX = 200;
 
 export function Steps({ run }: { run: DryRun }) {
   return (
     <div class="steps">
-      {run.problems.map((text) => (
+      {[...run.problems, ...(run.risks ?? [])].map((text) => (
         <p class="problem" key={text}>
           {text}
         </p>
@@ -46,6 +47,9 @@ export function Steps({ run }: { run: DryRun }) {
           <code>supvisors what-if</code> to list them all.
         </p>
       )}
+      {Object.entries(run.standbys ?? {}).map(([name, hosts]) => (
+        <Standbys key={name} label={`Ready standbys of ${name}`} hosts={hosts} />
+      ))}
       {run.notes.map((text) => (
         <p class="quiet" key={text}>
           Note: {text}

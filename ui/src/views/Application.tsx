@@ -8,6 +8,7 @@ import { Availability } from "../components/Availability";
 import { copiesText } from "../components/figures";
 import { Cell, Grid } from "../components/Grid";
 import { HealthBadge } from "../components/HealthBadge";
+import { Standbys } from "../components/Standbys";
 import {
   GraphLegend,
   Progress,
@@ -18,7 +19,7 @@ import {
 import { Answered, Name, State } from "../components/text";
 import { WhatIf } from "../components/WhatIf";
 import { RuleText, Sheet } from "../detail/Panel";
-import { applications, processes, revision, rulesDigest } from "../state/cluster";
+import { applications, clusterSummary, processes, revision, rulesDigest } from "../state/cluster";
 import { copiesIn } from "../state/copies";
 import { pluralize } from "../state/format";
 import { buildGraph, type GraphNode, inStartOrder } from "../state/graph";
@@ -86,6 +87,12 @@ function Members({
       />
     </>
   );
+}
+
+function OwnStandbys({ name }: { name: string }) {
+  const all = clusterSummary.value.standbys ?? {};
+  const hosts = Object.hasOwn(all, name) ? all[name] : undefined;
+  return hosts ? <Standbys label="Ready standbys" hosts={hosts} /> : null;
 }
 
 function OneApplication({ name }: { name: string }) {
@@ -165,6 +172,7 @@ function OneApplication({ name }: { name: string }) {
           <Progress names={names} reasons={reasons}>
             {copiesText(copiesIn(name))} running
           </Progress>
+          <OwnStandbys name={name} />
         </div>
         <ActionBar
           place={`application:${name}`}

@@ -16,6 +16,7 @@ from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import application_copies, copies, copy_counts
 from supvisors.agent.handlers.health import health_fields
+from supvisors.agent.handlers.standbys import standby_fields
 from supvisors.api import results
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.results import HistoryEntryBody
@@ -181,6 +182,7 @@ def _overview(view: ClusterView) -> results.OverviewBody:
         "absent": [each.address for each in view.absences if each.absent],
         "warnings": list(view.warnings),
         **health_fields(view),
+        **standby_fields(view.standbys),
     }
 
 

@@ -18,6 +18,7 @@ from supvisors.agent.handlers.context import (
     Deferred,
     Verified,
 )
+from supvisors.agent.handlers.standbys import standby_fields
 from supvisors.api.results import DryRunBody
 from supvisors.core.explain.dry_run import DryRunOutcome, PlannedCommand, try_loss, try_request
 from supvisors.core.operators.requests import RequestRejectedError
@@ -102,7 +103,12 @@ def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation
 
 def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of draining a host, which moves its programs to other hosts."""
-    return _dry_run(context, partial(administration.drain, context, name))
+
+    def work() -> DryRunBody:
+        body = _simulate(context, administration.drain(context, name, wait=False))
+        return _with_standbys(context, body, name)
+
+    return Computation(work)
 
 
 def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
@@ -119,7 +125,8 @@ def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
     def work() -> DryRunBody:
         note = f"{name} is the master: failover would begin only after a new master is elected"
         notes = [note] if name == context.view.master else []
-        return _body(context, try_loss(context.view, context.snapshot, name), *notes)
+        outcome = try_loss(context.view, context.snapshot, name)
+        return _with_standbys(context, _body(context, outcome, *notes), name)
 
     return Computation(work)
 
@@ -167,6 +174,13 @@ def _simulate(context: CommandContext, command: Deferred[object]) -> DryRunBody:
         raise CommandRejectedError(rejected.fault, str(rejected)) from None
 
 
+def _with_standbys(context: CommandContext, body: DryRunBody, host: str) -> DryRunBody:
+    """Add the present standbys of the applications that run on a host."""
+    view = context.view
+    names = {each.application_name for each in view.processes if host in each.addresses}
+    return {**body, **standby_fields(each for each in view.standbys if each.application in names)}
+
+
 def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> DryRunBody:
     view = context.view
     caveats = [
@@ -178,7 +192,7 @@ def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> DryRu
             f"the hosts have different rules; this prediction uses the rules of {view.local}"
         )
 
-    return {
+    body: DryRunBody = {
         "steps": [
             {
                 "step": each.step,
@@ -192,3 +206,6 @@ def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> DryRu
         "problems": list(outcome.problems),
         "notes": [*notes, *outcome.notes, *caveats],
     }
+    if outcome.risks:
+        body["risks"] = list(outcome.risks)
+    return body

@@ -27,6 +27,7 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.own_agent import control_agent, is_own_agent
+from supvisors.cli.remote.planned_move import confirm_move
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
@@ -257,6 +258,7 @@ def move(
     name: NameArgument,
     host: AddressArgument,
     no_wait: NoWaitOption = False,
+    yes: YesOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
@@ -269,8 +271,12 @@ def move(
     Nothing is stopped if HOST is unknown, drained or unsuitable. If the program fails to start on
     HOST, it starts on another host that its rule allows, and the command exits with status 1. A
     moved program still fails over according to its rule.
+
+    If HOST is outdated or unfit, the command asks for confirmation. Without a terminal it then
+    fails, unless you pass --yes.
     """
     agent = connect(conf)
+    confirm_move(agent, partial(agent.plan_on_host, as_namespec(name), "move", host), yes=yes)
     call = partial(agent.move_process, as_namespec(name), host, wait=not no_wait)
     with_progress(agent, call, f"move of {name} to {host}", partial(_involves, agent, name))
     text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"

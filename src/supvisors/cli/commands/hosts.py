@@ -15,6 +15,7 @@ from supvisors.cli.commands import backup, directors, fleet, roster
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
+from supvisors.cli.remote.planned_move import confirm_move
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import YesOption, ask_user
@@ -43,6 +44,7 @@ for _subcommand in (
 def drain(
     address: AddressArgument,
     no_wait: NoWaitOption = False,
+    yes: YesOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
@@ -56,10 +58,14 @@ def drain(
     A program keeps running on the host if no other host can run it, if it is disabled, or if its
     rule requires a copy on every host. The command lists these programs and exits with status 1.
 
+    If a program would start on an outdated or unfit host, the command asks for confirmation.
+    Without a terminal it then fails, unless you pass --yes.
+
     Supvisors places no programs on the host until you run 'supvisors undrain HOST', even after a
     restart.
     """
     agent = server.connect(conf)
+    confirm_move(agent, lambda: agent.plan_drain(address), yes=yes)
     with_progress(agent, lambda: agent.drain(address, wait=not no_wait), f"drain of {address}")
     done = f"{address} is drained, until 'supvisors undrain {address}'"
     print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)

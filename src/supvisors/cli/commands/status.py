@@ -31,6 +31,7 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
+from supvisors.cli.show.standbys import others_text, ready_text
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
         CopiesBody,
         HealthBody,
         ProcessBody,
+        StandbysBody,
         StatusBody,
     )
 
@@ -119,6 +121,9 @@ def status(
     then the warnings. COPIES is the number of running copies of a process, followed by the expected
     number if the rules determine one. A process has one line for each copy, unless it has more than
     five; 'supvisors why NAME' lists them all.
+
+    STANDBYS lists the hosts that could take over an application with failover now, and why other
+    hosts could not.
 
     A process that has not passed its health checks is shown as RUNNING (waiting), RUNNING (late) or
     RUNNING (unhealthy), with the reason. The last two cause a warning and match --failed.
@@ -217,7 +222,6 @@ def show_status(
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
     summary = _level_text(found["cluster_health"]), "  ", state_text(found["supvisors"])
     console.print(Text.assemble("Supvisors  ", *summary, "  ", leader))
-    levels = found["application_health"]
     if "cluster" in found:
         console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
     intents = {
@@ -249,21 +253,7 @@ def show_status(
             for body in found["addresses"]
         ),
     )
-    print_table(
-        console,
-        ("APPLICATION", "HEALTH", "STATE", "COPIES", "FAILURES"),
-        (
-            (
-                printable(name := body["application_name"]),
-                _level_text(levels.get(name, "")),
-                state_text(body),
-                copies_text(found["application_copies"].get(name)),
-                _failures(body),
-            )
-            for body in found["applications"]
-            if body["application_name"] not in hidden
-        ),
-    )
+    _print_applications(console, found, hidden)
     print_table(
         console,
         ("PROCESS", "STATE", "COPIES", "HOST", "PID", "UPTIME", ""),
@@ -284,6 +274,40 @@ def show_status(
         ),
     )
     _print_footer(console, found)
+
+
+def _print_applications(console: Console, found: StatusBody, hidden: Collection[str]) -> None:
+    standbys = found.get("standbys", {})
+    headers = ["APPLICATION", "HEALTH", "STATE", "COPIES", "FAILURES"]
+    if standbys:
+        headers.append("STANDBYS")
+
+    rows = []
+    for body in found["applications"]:
+        name = body["application_name"]
+        if name in hidden:
+            continue
+        row: list[str | Text] = [
+            printable(name),
+            _level_text(found["application_health"].get(name, "")),
+            state_text(body),
+            copies_text(found["application_copies"].get(name)),
+            _failures(body),
+        ]
+        if standbys:
+            row.append(_standbys_text(standbys.get(name)))
+        rows.append(tuple(row))
+    print_table(console, headers, rows)
+
+
+def _standbys_text(body: StandbysBody | None) -> Text:
+    """Return the ready standbys of an application, followed by why other hosts are not ready."""
+    if body is None:
+        return Text("")
+    text = Text(printable(ready_text(body)), "" if body["ready_count"] else BUSY)
+    if others := others_text(body):
+        text.append(f" ({printable(others)})", QUIET)
+    return text
 
 
 def _print_footer(console: Console, found: StatusBody) -> None:

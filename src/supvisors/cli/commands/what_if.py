@@ -31,6 +31,7 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.standbys import others_text, ready_text
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.domain.model import StartingStrategy
 from supvisors.text.plain_text import json_text, printable
@@ -152,7 +153,12 @@ def _show(found: DryRunBody, as_json: bool) -> None:
     lines = [] if rows else ["nothing would be started or stopped"]
     lines += [f"not running afterwards: {', '.join(found['down'])}"] if found["down"] else []
     lines += [f"problem: {text}" for text in found["problems"]]
+    lines += [f"warning: {text}" for text in found.get("risks", ())]
     lines += [f"note: {text}" for text in found["notes"]]
+    for name, body in found.get("standbys", {}).items():
+        lines.append(f"ready standbys of {name}: {ready_text(body, len(body['ready']))}")
+        if others := others_text(body, len(body["others"])):
+            lines.append(f"  {others}")
     with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))

@@ -96,6 +96,8 @@ def _remove_unused_details(part: StatusBody) -> None:
     applications = {body["application_name"] for body in part["applications"]}
     part["application_health"] = _only(applications, part["application_health"])
     part["application_copies"] = _only(applications, part["application_copies"])
+    if "standbys" in part:
+        part["standbys"] = _only(applications, part["standbys"])
 
     namespecs = set(map(namespec_of, part["processes"]))
     part["copies"] = _only(namespecs, part["copies"])

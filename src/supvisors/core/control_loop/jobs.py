@@ -96,7 +96,8 @@ def is_requested(cluster: Cluster, slot: Slot) -> bool:
 def _reconcile_job(cluster: Cluster, application: Application, job: Slot) -> SlotOutcome:
     desired = job.desired
     rule = ApplicationRule(starting_strategy=application.rule.starting_strategy)
-    alone = Application(ApplicationRecord(application.record.name), rule, (), is_managed=False)
+    record = ApplicationRecord(application.record.name, prepared=application.record.prepared)
+    alone = Application(record, rule, (), is_managed=False)
 
     requests = _requests(desired, application.record.job(job.namespec).start)
     slot = observe(cluster, alone, replace(job, desired=requests))

@@ -76,6 +76,7 @@ class _Group:
         sample_sizes: for the next call, twice the number of samples that have left each class.
         held_up: the applications to evaluate again when this one's activities change.
         deadline_s: that of the last `Result`.
+        evaluations: how often the application has been evaluated.
     """
 
     outcomes: dict[Key, SlotOutcome] = field(default_factory=dict)
@@ -86,6 +87,7 @@ class _Group:
     activities: frozenset[_Activity] = frozenset()
     held_up: dict[str, None] = field(default_factory=dict)
     deadline_s: float | None = None
+    evaluations: int = 0
 
 
 class ControlLoop:
@@ -164,6 +166,10 @@ class ControlLoop:
         if name in self._groups:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
+
+    def evaluations(self, name: str) -> int:
+        """Return a number that changes whenever the input of an application may have changed."""
+        return self._groups[name].evaluations
 
     def describe(self, *namespecs: str) -> list[SlotOutcome]:
         """Run `reconcile()` for programs of one application, and return the results uncached.
@@ -366,6 +372,7 @@ class ControlLoop:
         while (self._queue or self._release_throttled()) and budget > 0:
             _, name = heapq.heappop(self._queue)
             self._groups[name].is_queued = False
+            self._groups[name].evaluations += 1
             budget -= 1 + self._evaluate(name, conciliation)
 
         changed = list(self._changed.values())

@@ -1,5 +1,7 @@
 """Records, on the master, which hosts lack the release that a deployment has given the others.
 
+It also records which missing files an init job creates, because these make no host unfit.
+
 Templates make the definitions of a group differ between hosts, so unequal digests prove nothing.
 Only equal ones do: a host with another's new digest has the release, and a host with another's old
 digest has not received the file. `core/control_loop/marks.py` reads the records.
@@ -19,11 +21,12 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.control_loop.marks import ReleaseMarks
+from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.protocol.records import Deletion, MarkReason, ReleaseMark
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState
+from supvisors.domain.runs import Defect
 
 #: A mark has at most this many digests of other hosts, so that its size is constant.
 SAMPLES_MAX: Final = 3
@@ -37,16 +40,21 @@ class _Change(NamedTuple):
 
 
 class Standbys:
-    """Writes and deletes the `ReleaseMark` records. Only call it while the table is writable."""
+    """Writes the master's records about standbys.
 
-    def __init__(
-        self, shared: Shared, table: Table, desired: DesiredStates, marks: ReleaseMarks
-    ) -> None:
+    All methods except `note_report` need a writable table.
+    """
+
+    def __init__(self, shared: Shared, table: Table, desired: DesiredStates, slots: Slots) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
+        self._reports = shared.reports
         self._table = table
         self._desired = desired
-        self._marks = marks
+        self._slots = slots
+        self._marks = slots.marks
+        #: The programs and defects that hosts have reported as removed by an init job.
+        self._prepared: set[tuple[str, Defect]] = set()
 
     def record_deployment(
         self,
@@ -114,7 +122,27 @@ class Standbys:
                     self._write(replace(mark, is_accepted=True))
         return bool(groups)
 
-    def identify_returned_hosts(self) -> None:
+    def note_report(self, namespec: str, host: str) -> None:
+        """Note a changed report, in case an init job has created a file of the program."""
+        report = self._reports.of_host(host).get(namespec)
+        if report is not None and report.prepared and self._slots.accepts_reports(namespec, host):
+            self._prepared.add((namespec, report.prepared))
+
+    def tick(self) -> list[str]:
+        """Store what the hosts have reported; return the applications whose record has changed."""
+        self._identify_returned_hosts()
+
+        changed = []
+        for namespec, defect in sorted(self._prepared):
+            record = self._slots.record(application_of(namespec))
+            kept = tuple(each for each in record.prepared if self._processes.find(each[0]))
+            if (namespec, defect) not in kept and self._processes.find(namespec):
+                self._table.write(replace(record, prepared=(*kept, (namespec, defect))))
+                changed.append(record.name)
+        self._prepared.clear()
+        return changed
+
+    def _identify_returned_hosts(self) -> None:
         """Complete the marks of the hosts whose definitions were unknown during a deployment."""
         for key in sorted(self._marks.unidentified):
             mark = self._table.get(key)

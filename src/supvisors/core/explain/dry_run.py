@@ -15,6 +15,7 @@ from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import texts
 from supvisors.core.explain.predicted_requires import requirements_of, resolve
+from supvisors.core.explain.standbys import DEFECT_TEXTS
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
@@ -35,6 +36,7 @@ from supvisors.core.reconciler.model import (
     Unmet,
 )
 from supvisors.core.reconciler.moves import EVACUATIONS
+from supvisors.core.reconciler.placement import defects_of, drawbacks_of
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
@@ -77,12 +79,14 @@ class DryRunOutcome:
         down: the namespecs of the processes that run now, and would run nowhere.
         problems: messages about the actions that would fail.
         notes: why the rules would leave a process down, or delay its failover.
+        risks: messages about the programs that would move to an outdated or unfit host.
     """
 
     commands: tuple[PlannedCommand, ...] = ()
     down: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    risks: tuple[str, ...] = ()
 
 
 def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -> DryRunOutcome:
@@ -301,6 +305,13 @@ class _Simulation:
         #: Those of them that are in progress for `start --all` or `stop --all`.
         self._in_sequence: set[str] = set()
         self._was_running = self.running()
+        #: The single-instance programs that have an outdated or unfit host, before any command.
+        self._with_drawbacks = {
+            slot.namespec: (each, slot)
+            for each in applications
+            for slot in each.slots
+            if not slot.replica and drawbacks_of(each, slot)
+        }
 
         # `resolve` needs all slots of the applications on either side of a `requires`.
         linked = set(requirements_of(applications).applications)
@@ -346,7 +357,24 @@ class _Simulation:
                     problems.append(text if has_failed else f"cannot be predicted further: {text}")
 
         down = sorted(self._was_running - self.running())
-        return DryRunOutcome(commands, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes))
+        risks = tuple(dict.fromkeys(self._risks(commands)))
+        return DryRunOutcome(
+            commands, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes), risks
+        )
+
+    def _risks(self, commands: Sequence[PlannedCommand]) -> Iterator[str]:
+        """Yield a message for each start on a host that is only the last choice."""
+        for command in commands:
+            if command.action != "start" or command.namespec not in self._with_drawbacks:
+                continue
+
+            application, slot = self._with_drawbacks[command.namespec]
+            host = command.address
+            if defect := defects_of(application, slot).get(host):
+                problem, _ = DEFECT_TEXTS[defect]
+                yield f"{slot.namespec} would probably fail to start on {host}, because {problem}"
+            elif host in slot.outdated_hosts:
+                yield f"{application.record.name} would start on {host}, which is outdated"
 
     def _commands(self) -> Iterator[PlannedCommand]:
         step = 1

@@ -3,27 +3,116 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from typing import Final
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from itertools import islice
+from typing import Final, NamedTuple
 
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.explain.texts import is_allowed
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
+from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
 from supvisors.core.shared import Shared
+from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
 from supvisors.domain.notice import Notice
+from supvisors.domain.runs import Defect
 
 #: A warning names at most this many hosts.
 HOSTS_NAMED_MAX: Final = 5
+#: A status lists at most this many ready hosts, and as many others.
+HOSTS_LISTED_MAX: Final = 20
+
+#: For each defect, its description and its repair.
+DEFECT_TEXTS: Final = {
+    Defect.EXECUTABLE: (
+        "its executable is missing or cannot be executed",
+        "install the file that its option 'command' names",
+    ),
+    Defect.DIRECTORY: (
+        "its directory is missing or cannot be entered",
+        "create the directory that its option 'directory' names",
+    ),
+    Defect.USER: (
+        "its user is missing, or supervisord cannot switch to it",
+        "create the account that its option 'user' names, and run supervisord as root",
+    ),
+    Defect.TIMEOUT: (
+        "its executable, directory or user could not be examined in time",
+        "check for a file system or a user database that hangs",
+    ),
+}
+_ORDER: Final = {reason: rank for rank, reason in enumerate(Unready)}
+#: A reason, and its phrase.
+_Why = tuple[Unready, str]
+
+
+class _Survey(NamedTuple):
+    """The state of the hosts that have any program of an application.
+
+    Attributes:
+        slots: the single-instance programs that a failover would start.
+        active: the hosts on which they run.
+        covered: all hosts that have one of these programs, or run it.
+        defects: by host, each program that it could not start. These include the other programs.
+    """
+
+    slots: Sequence[Slot]
+    active: Set[str]
+    covered: Set[str]
+    ready: Sequence[str]
+    others: Sequence[UnreadyHost]
+    defects: Mapping[str, Mapping[str, Defect]]
 
 
 class StandbyViews:
-    """Derives the warnings about standbys, on demand."""
+    """Derives the standbys of the applications and the warnings about them, on demand."""
 
     def __init__(self, shared: Shared, slots: Slots, control_loop: ControlLoop) -> None:
         self._processes = shared.processes
         self._slots = slots
         self._control_loop = control_loop
+        #: By application, its last survey and the values on which that depends.
+        self._cache: dict[str, tuple[object, _Survey]] = {}
+
+    def statuses(self, indispensable: Set[str]) -> tuple[StandbyStatus, ...]:
+        """Return the standbys of each application with `failover` that should run.
+
+        Args:
+            indispensable: the hosts whose loss would leave the cluster without a quorum.
+        """
+        cluster = self._slots.cluster(may_act=False)
+        surveys = self._surveys().items()
+        return tuple(
+            _status(cluster, name, survey, indispensable)
+            for name, survey in surveys
+            if survey.slots
+        )
+
+    def _surveys(self) -> dict[str, _Survey]:
+        """Return a survey of each application with `failover`, reusing those that still apply."""
+        cluster = self._slots.cluster(may_act=False)
+        cache = {}
+        for name in self._control_loop.applications:
+            if not self._slots.application_rule(name).failover:
+                continue
+
+            # The loading of a standby changes without an evaluation of this application.
+            members = self._processes.members(name)
+            basis: list[int] = [self._control_loop.evaluations(name)]
+            if any(process.rule.expected_loading for process in members):
+                basis += (host.loading for host in cluster.hosts.values())
+
+            known = self._cache.get(name)
+            if known is None or known[0] != basis:
+                slots = [outcome.slot for outcome in self._control_loop.of_application(name)]
+                slots.sort(key=lambda slot: slot.key)
+                known = basis, _survey(cluster, self._control_loop.application(name, ()), slots)
+            cache[name] = known
+
+        self._cache = cache
+        return {name: survey for name, (_, survey) in cache.items()}
 
     def findings(self, is_absent: Callable[[str], bool]) -> Iterator[Finding]:
         """Yield one warning for each application and condition, however many hosts it concerns.
@@ -33,6 +122,9 @@ class StandbyViews:
         """
         yield from map(Finding, self._outdated_warnings(is_absent))
         yield from map(Finding, self._address_warnings())
+        for name, survey in self._surveys().items():
+            if survey.defects:
+                yield Finding(_unfit_warning(name, survey.defects))
 
     def _outdated_warnings(self, is_absent: Callable[[str], bool]) -> Iterator[Notice]:
         alike: defaultdict[tuple[str, MarkReason], list[ReleaseMark]] = defaultdict(list)
@@ -55,6 +147,180 @@ class StandbyViews:
                     "host, and run 'supvisors cluster update'",
                     subject=f"application:{group}",
                 )
+
+
+# --- the standbys of one application -------------------------------------------------------
+
+
+def _survey(cluster: Cluster, application: Application, all_slots: Sequence[Slot]) -> _Survey:
+    defects = _defects_by_host(cluster, application, all_slots)
+    slots = _failover_slots(all_slots)
+    active = {run.address for slot in slots for run in slot.live_runs}
+    outdated = {host for slot in slots[:1] for host in slot.outdated_hosts}
+
+    # By host, the programs that it has and does not run.
+    idle: dict[str, list[Slot]] = {}
+    for slot in slots:
+        running = {run.address for run in slot.live_runs}
+        for host in slot.candidates:
+            if host not in running and not (application.rule.is_colocated and host in active):
+                idle.setdefault(host, []).append(slot)
+
+    ready = []
+    others = []
+    for host, own in idle.items():
+        why = _why_unavailable(cluster, host)
+        if application.rule.is_colocated:
+            why = why or _why_not_all(cluster, host, own, slots)
+        else:
+            why = why or _why_not_any(cluster, host, own)
+
+        if why is None and host in defects:
+            why = Unready.UNFIT, f"cannot start {min(defects[host])}"
+        elif why is None and host in outdated:
+            why = Unready.OUTDATED, "is outdated"
+
+        if why is None:
+            ready.append(host)
+        else:
+            others.append(UnreadyHost(host, *why))
+
+    others.sort(key=lambda each: _ORDER[each.reason])
+    return _Survey(slots, active, active | idle.keys(), ready, others, defects)
+
+
+def _failover_slots(slots: Sequence[Slot]) -> list[Slot]:
+    """Return the programs that a failover would start: the services, or else the scheduled jobs."""
+    wanted = [
+        slot
+        for slot in slots
+        if slot.candidates and not slot.replica
+        if not slot.desired.is_unwanted and not slot.desired.is_disabled
+    ]
+    services = [
+        slot
+        for slot in wanted
+        if not slot.rule.schedule and (slot.desired.generation or slot.live_runs)
+    ]
+    return services or [slot for slot in wanted if slot.rule.schedule]
+
+
+def _defects_by_host(
+    cluster: Cluster, application: Application, slots: Sequence[Slot]
+) -> dict[str, dict[str, Defect]]:
+    """Return the defects of the programs that a reporting host may have to start."""
+    found: dict[str, dict[str, Defect]] = {}
+    for slot in slots:
+        if slot.desired.is_disabled or slot.desired.is_surplus:
+            continue
+        defects = defects_of(application, slot)
+        if not defects:
+            continue
+
+        running = {run.address for run in slot.live_runs if run.has_started}
+        for host in slot.candidates:
+            if host in defects and host not in running and cluster.is_reporting(host):
+                found.setdefault(host, {})[slot.namespec] = defects[host]
+    return found
+
+
+def _why_unavailable(cluster: Cluster, name: str) -> _Why | None:
+    host = cluster.host(name)
+    if host.is_gone:
+        return Unready.DOWN, "is down"
+    if not host.accepts_starts and host.state is not HostState.LATE:
+        return Unready.DOWN, "does not respond"
+    if host.drain is not None:
+        return Unready.DRAINED, "is drained"
+    return None
+
+
+def _why_not_all(
+    cluster: Cluster, host: str, own: Sequence[Slot], slots: Sequence[Slot]
+) -> _Why | None:
+    """Return why a host with the programs `own` cannot take a colocated application, or None."""
+    pools = {slot.pool for slot in own}
+    for slot in slots:
+        if slot.rule.required and slot.pool not in pools:
+            if not is_allowed(cluster, slot, host):
+                return Unready.EXCLUDED, "is excluded by the rules"
+            return Unready.LACKS_PROGRAMS, f"lacks {slot.namespec}"
+
+    needed = sum(slot.rule.expected_loading for slot in own)
+    if cluster.host(host).loading + needed > LOADING_MAX:
+        return Unready.FULL, "has too little free capacity"
+    return None
+
+
+def _why_not_any(cluster: Cluster, host: str, own: Sequence[Slot]) -> _Why | None:
+    """Return why a host can take none of the programs that move independently, or None."""
+    free = LOADING_MAX - cluster.host(host).loading
+    fitting = [slot for slot in own if slot.rule.expected_loading <= free]
+    if not fitting:
+        return Unready.FULL, "has too little free capacity"
+
+    partners = [slot.partner_on(cluster.node(host)) for slot in fitting]
+    if all(partners):
+        return Unready.APART, f"runs {partners[0]}, which must stay apart"
+    return None
+
+
+def _why_no_candidate(cluster: Cluster, host: str, slots: Sequence[Slot]) -> _Why:
+    """Return why a host is not a candidate of any of the programs."""
+    if not any(is_allowed(cluster, slot, host) for slot in slots):
+        return Unready.EXCLUDED, "is excluded by the rules"
+
+    # The programs of a host that has been off for long may be unknown.
+    if cluster.host(host).is_gone:
+        return Unready.DOWN, "is down"
+    return Unready.LACKS_PROGRAMS, "lacks the programs"
+
+
+def _status(cluster: Cluster, name: str, survey: _Survey, indispensable: Set[str]) -> StandbyStatus:
+    ready = survey.ready
+    others = list(survey.others[:HOSTS_LISTED_MAX])
+    uncovered_count = len(cluster.hosts) - sum(host in cluster.hosts for host in survey.covered)
+    other_count = len(survey.others) + uncovered_count
+
+    # Without a quorum there is no master that could start the programs.
+    if needed := survey.active & indispensable:
+        text = f"would have no quorum without {min(needed)}"
+        others += (UnreadyHost(host, Unready.NO_QUORUM, text) for host in ready[:HOSTS_LISTED_MAX])
+        other_count += len(ready)
+        ready = ()
+
+    uncovered = (host for host in cluster.hosts if host not in survey.covered)
+    for host in islice(uncovered, min(uncovered_count, HOSTS_LISTED_MAX)):
+        others.append(UnreadyHost(host, *_why_no_candidate(cluster, host, survey.slots)))
+
+    others.sort(key=lambda each: _ORDER[each.reason])
+    return StandbyStatus(
+        application=name,
+        ready=tuple(ready[:HOSTS_LISTED_MAX]),
+        ready_count=len(ready),
+        others=tuple(others[:HOSTS_LISTED_MAX]),
+        other_count=other_count,
+    )
+
+
+# --- warnings ------------------------------------------------------------------------------
+
+
+def _unfit_warning(application: str, defects: Mapping[str, Mapping[str, Defect]]) -> Notice:
+    """Return the warning about an application's unfit hosts, which explains the first defect."""
+    first = min(defects)
+    namespec, defect = min(defects[first].items())
+    problem, fix = DEFECT_TEXTS[defect]
+
+    alike = sorted(host for host, each in defects.items() if each.get(namespec) is defect)
+    title = f"{_list_hosts(alike)} cannot start {namespec}, because {problem}"
+    if len(defects[first]) > 1:
+        title += f". Other programs of {application} are affected too"
+    if others := sorted(defects.keys() - alike):
+        title += f". {_list_hosts(others)} cannot start all programs either"
+
+    hint = f"{fix}; the warning ends a few seconds after the repair"
+    return Notice("host_unfit", title, hint, subject=f"application:{application}")
 
 
 def _outdated_warning(marks: Sequence[ReleaseMark]) -> Notice:

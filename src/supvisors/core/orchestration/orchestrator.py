@@ -145,7 +145,7 @@ class Orchestrator:
             shared, self.desired, self.slots, self.control_loop, self._scheduler.statuses
         )
 
-        self.standbys = Standbys(shared, self._table, self.desired, self.slots.marks)
+        self.standbys = Standbys(shared, self._table, self.desired, self.slots)
 
         self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
         self.backups = Backups(
@@ -446,6 +446,7 @@ class Orchestrator:
             self._exchange.handle_reports(changes)
             if not self._is_member:
                 for namespec, host in changes:
+                    self.standbys.note_report(namespec, host)
                     self.control_loop.mark(self.slots.key_at(namespec, host))
 
         if self.desired.has_changes:
@@ -603,7 +604,8 @@ class Orchestrator:
             self._reconcile_as(may_act=acts)
 
         if is_tick and acts:
-            self.standbys.identify_returned_hosts()
+            for name in self.standbys.tick():
+                self.control_loop.mark_application(name)
         if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
             self._scheduler.advance()
         self._sender.send()

@@ -746,7 +746,7 @@ class EventHistory:
 
 #: The actions with which an operator maintains one host.
 MaintenanceAction = Literal["reread", "update", "progress", "versions", "check"]
-QueryAction = Literal["tail", "signal", "statistics", "log_level", MaintenanceAction]
+QueryAction = Literal["tail", "signal", "statistics", "log_level", "examine", MaintenanceAction]
 #: The actions of a `Call`. Supervisord starts and stops processes, restarts, shuts down and reads
 #: logs. The agent accepts requests as the master, merges desired state and measures its host. For
 #: `confirm` and `renew`, see `core/orchestration/permits.py`.

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     PROGRAMS_MAX,
+    Defect,
     Disturbance,
     HealthState,
     Origin,
@@ -112,6 +113,8 @@ class ProgramTable:
         self._programs: dict[str, Program] = {}
         self._changed: dict[str, None] = {}
         self._stages: Mapping[str, UpdateStage] = {}
+        self._defects: Mapping[str, Defect] = {}
+        self._prepared: Mapping[str, Defect] = {}
         self.operator_actions = OperatorActions()
         #: The highest run ID of any program whose record was dropped.
         self._dropped_run_id = 0
@@ -173,8 +176,7 @@ class ProgramTable:
     def load(self, report: ProgramReport) -> None:
         """Store a report that need not be published."""
         program = self.add(report.namespec)
-        stage = self._stages.get(report.namespec, UpdateStage.NONE)
-        program.report = report if report.update is stage else replace(report, update=stage)
+        program.report = self._completed(report)
         program.changed_s = self._monotonic_s()
         if report.run is not None and report.run.phase is Phase.STOPPED_BY_COMMAND:
             program.was_taken = True
@@ -182,6 +184,15 @@ class ProgramTable:
             self.self_fenced[report.namespec] = run.self_fence_s
         else:
             self.self_fenced.pop(report.namespec, None)
+
+    def _completed(self, report: ProgramReport) -> ProgramReport:
+        """Return a report with the fields that do not belong to its run."""
+        stage = self._stages.get(report.namespec, UpdateStage.NONE)
+        defect = self._defects.get(report.namespec, Defect.NONE)
+        prepared = self._prepared.get(report.namespec, Defect.NONE)
+        if (report.update, report.defect, report.prepared) == (stage, defect, prepared):
+            return report
+        return replace(report, update=stage, defect=defect, prepared=prepared)
 
     def put(self, report: ProgramReport) -> None:
         """Store a report, and have `take_changes` return it."""
@@ -194,6 +205,18 @@ class ProgramTable:
         self._stages = stages
         for name in sorted(changed):
             self.put(self.report(name))
+
+    def set_fitness(self, defects: Mapping[str, Defect], prepared: Mapping[str, Defect]) -> None:
+        """Set `defect` and `prepared` in the given programs' reports, and clear all others."""
+        changed = {name for name, _ in self._defects.items() ^ defects.items()}
+        changed.update(name for name, _ in self._prepared.items() ^ prepared.items())
+        self._defects = defects
+        self._prepared = prepared
+
+        # `changed_s` stays, because it dates the end of the program's run.
+        for name in sorted(changed):
+            self.add(name).report = self._completed(self.report(name))
+            self._changed[name] = None
 
     # --- runs ------------------------------------------------------------------------------
 

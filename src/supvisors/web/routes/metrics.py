@@ -85,6 +85,14 @@ METRICS: Final = {
         "application kind",
         "1 if the application has a failure of this kind (major or minor), otherwise 0.",
     ),
+    "application_standbys": (
+        "application",
+        "Number of hosts that are ready to take over an application with failover.",
+    ),
+    "application_unready_host": (
+        "application address reason",
+        "1 for each host that is not a ready standby, with the reason; at most 20 per application.",
+    ),
     "processes": ("application state", "Number of processes of each application in each state."),
     "process_up": ("application process", "1 if the process is RUNNING on this host, otherwise 0."),
     "process_restarts_total": (
@@ -163,6 +171,13 @@ def exposition(samples: Iterable[Sample]) -> bytes:
     return generate_latest(collector) + generate_latest(ProcessCollector(registry=None))
 
 
+def _standby_samples(summary: ClusterSummary) -> Iterator[Sample]:
+    for name, standbys in summary.standbys.items():
+        yield "application_standbys", standbys["ready_count"], name
+        for host in standbys["others"]:
+            yield "application_unready_host", 1, name, host["address"], host["reason"]
+
+
 def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sample]:
     """Yield the cluster-wide samples."""
     yield "is_master", summary.master == summary.address
@@ -175,6 +190,7 @@ def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sampl
         yield "job_failed", job["failed"], job["namespec"]
         yield "job_next_timestamp_seconds", job["next_ms"] / 1000, job["namespec"]
         yield "job_last_timestamp_seconds", job["ended_ms"] / 1000, job["namespec"]
+    yield from _standby_samples(summary)
     if cluster.supvisors is not None:
         yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
     warned = {each["subject"] for each in summary.warning_details}

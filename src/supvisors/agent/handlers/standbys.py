@@ -1,0 +1,43 @@
+"""Converts the standbys of the applications to the format of the API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.remote import query_host
+from supvisors.api.results import ExaminationBody, StandbysBody, StandbysPart
+from supvisors.core.view import StandbyStatus
+
+
+def examine_host(context: CommandContext, name: str) -> Deferred[ExaminationBody]:
+    """Make a host examine its programs with `failover`, unless it has just done so."""
+    lookup.check_address(context.addresses, name)
+
+    # An agent of 3.0.0b1 could not decode the call. Its plugin reports no digests.
+    if not any(each.address == name and each.info.digest for each in context.view.infos):
+        raise CommandRejectedError(
+            "FAILED",
+            f"{name} cannot examine its programs, because it has not reported any or runs an older "
+            "version. Hint: see 'supvisors status' and 'supvisors cluster versions'",
+        )
+    return query_host(context, name, "examine", ExaminationBody)
+
+
+def standby_fields(statuses: Iterable[StandbyStatus]) -> StandbysPart:
+    """Return the key `standbys`, unless it would be empty."""
+    bodies = {status.application: _body(status) for status in statuses}
+    return {"standbys": bodies} if bodies else {}
+
+
+def _body(status: StandbyStatus) -> StandbysBody:
+    return {
+        "ready": list(status.ready),
+        "ready_count": status.ready_count,
+        "others": [
+            {"address": each.address, "reason": each.reason.value, "text": each.text}
+            for each in status.others
+        ],
+        "other_count": status.other_count,
+    }

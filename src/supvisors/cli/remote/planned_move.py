@@ -1,0 +1,69 @@
+"""Examines the hosts that a drain or a move would use, and asks before using an unready one."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from supvisors.api.results import DryRunBody
+from supvisors.cli.show.progress import waiting_for
+from supvisors.cli.show.question import ask_user
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import printable
+
+#: The limit for all examinations. A host gives up on a file system that hangs after 10 s.
+TIMEOUT_S: Final = 15.0
+POLL_PERIOD_S: Final = 0.1
+
+
+def confirm_move(agent: AgentClient, preview: Callable[[], DryRunBody], *, yes: bool) -> None:
+    """Return if the programs would start on ready hosts, or if the operator accepts the others.
+
+    Raises:
+        CommandError: the operator declined, or there is no terminal on which to ask.
+    """
+    try:
+        risks = _examined_preview(agent, preview).get("risks", [])
+    except CommandError:
+        return  # the command itself reports why it is rejected
+
+    if not risks:
+        return
+    text = printable("; ".join(risks))
+    if yes:
+        print(f"warning: {text}", file=sys.stderr)
+    elif sys.stdin.isatty():
+        ask_user(f"{text}.")
+    else:
+        raise CommandError(
+            f"nothing was changed, because {text}. Hint: see 'supvisors status' for the repair, or "
+            "pass --yes to continue anyway"
+        )
+
+
+def _examined_preview(agent: AgentClient, preview: Callable[[], DryRunBody]) -> DryRunBody:
+    """Return a preview whose hosts have just examined their programs."""
+    deadline_s = time.monotonic() + TIMEOUT_S
+    examined: set[str] = set()
+    while True:
+        # A host that turns out to be unfit gives way to another, which is examined in turn.
+        plan = preview()
+        hosts = {step["address"] for step in plan["steps"] if step["verb"] == "start"} - examined
+        if not hosts or time.monotonic() >= deadline_s:
+            return plan
+
+        examined |= hosts
+        with waiting_for("the standbys to examine their programs"):
+            while hosts and time.monotonic() < deadline_s:
+                hosts = {host for host in sorted(hosts) if _is_examining(agent, host)}
+                time.sleep(POLL_PERIOD_S)  # the last pause lets the reports arrive
+
+
+def _is_examining(agent: AgentClient, host: str) -> bool:
+    with suppress(CommandError):  # for example, the host runs an older version
+        return not agent.examine_host(host)["is_finished"]
+    return False

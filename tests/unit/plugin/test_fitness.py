@@ -1,0 +1,131 @@
+"""Tests the examination of idle programs, with Supervisor's own objects and a real child."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from supervisor import events
+from supervisor.options import ServerOptions
+from supervisor.supervisord import Supervisor
+
+from supvisors.domain.runs import Defect, GroupRule, Instruction, Instructions
+from supvisors.plugin.control.fitness import PERIOD_S, TIMEOUT_S, Fitness
+from supvisors.plugin.guard import Guard
+from supvisors.supervision.runs.tracker import RunTracker
+
+
+class Host:
+    """The group `shop`, with the init job `mount` and the program `web`."""
+
+    def __init__(self, directory: Path, web: str) -> None:
+        conf = directory / "supervisord.conf"
+        conf.write_text(
+            "[supervisord]\n[group:shop]\nprograms = mount, web\n"
+            f"[program:mount]\ncommand = true\n[program:web]\n{web}\n"
+        )
+        options = ServerOptions()
+        options.here = str(directory)
+        (config,) = options.read_config(str(conf)).process_group_configs
+        self.supervisord = Supervisor(options)  # type: ignore[call-arg]
+        self.supervisord.process_groups["shop"] = config.make_group()  # type: ignore[attr-defined]
+
+        self.now_s = 100.0
+        self.tracker = RunTracker("boot", time.time_ns, lambda: True, lambda: self.now_s)
+        job = Instruction("shop:mount", is_init_job=True)
+        self.tracker.instruct(
+            Instructions(programs=(job,), group_rules=(GroupRule("shop", False, True),))
+        )
+        self.fitness = Fitness(Guard(), self.tracker, lambda: self.now_s)
+
+    def begin(self) -> Defect:
+        self.fitness.begin(self.supervisord)
+        return self.reap()
+
+    def poll(self, after_s: float) -> Defect:
+        self.now_s += after_s
+        self.fitness.poll()
+        return self.reap()
+
+    def reap(self) -> Defect:
+        """Wait for the child as supervisord would, and return the reported defect of `web`."""
+        children = self.supervisord.options.pidhistory
+        while children:
+            pid, child = children.popitem()
+            child.finish(*os.waitpid(pid, 0))
+        return self.tracker.programs.report("shop:web").defect
+
+
+@pytest.fixture(autouse=True)
+def _own_subscriptions() -> Iterator[None]:
+    yield
+    events.clear()  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("command = sleep 1", Defect.NONE),
+        ("command = %(here)s/missing", Defect.EXECUTABLE),
+        ("command = %(here)s/supervisord.conf", Defect.EXECUTABLE),
+        ("command = sleep 1\nenvironment = PATH=/missing", Defect.EXECUTABLE),
+        ("command = sleep 'unclosed", Defect.EXECUTABLE),
+        ("command = sleep 1\ndirectory = %(here)s/missing", Defect.DIRECTORY),
+    ],
+)
+def test_reports_what_would_fail_a_spawn(tmp_path: Path, options: str, expected: Defect) -> None:
+    assert Host(tmp_path, options).begin() is expected
+
+
+def test_examines_the_files_as_the_user_of_the_program(tmp_path: Path) -> None:
+    (tmp_path / "private").mkdir(mode=0o700)
+    host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/private\nuser = nobody")
+    assert host.begin() is (Defect.USER if os.getuid() else Defect.DIRECTORY)
+
+
+def test_finds_a_repair_within_seconds_and_a_new_defect_within_minutes(tmp_path: Path) -> None:
+    host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/release")
+    assert host.begin() is Defect.DIRECTORY
+    (tmp_path / "release").mkdir()
+    assert host.poll(5) is Defect.NONE
+    assert host.tracker.programs.report("shop:web").prepared is Defect.NONE
+
+    (tmp_path / "release").rmdir()
+    assert host.poll(5) is Defect.NONE
+    assert host.poll(PERIOD_S) is Defect.DIRECTORY
+
+
+def test_reports_a_directory_that_an_init_job_has_created(tmp_path: Path) -> None:
+    host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/data")
+    host.begin()
+    host.tracker.adopt("shop:mount")
+    host.tracker.spawned("shop:mount")
+    (tmp_path / "data").mkdir()
+    host.tracker.adopt("shop:web")
+    host.tracker.running("shop:web")
+    host.poll(5)
+    assert host.tracker.programs.report("shop:web").prepared is Defect.DIRECTORY
+
+
+def test_examination_that_hangs_blocks_nothing_and_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host = Host(tmp_path, "command = sleep 1\ndirectory = /mounted")
+    marker = tmp_path / "hanging"
+
+    def hang(_path: str) -> bool:
+        marker.touch()
+        time.sleep(60)
+        return True
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os.path, "isdir", hang)
+        host.fitness.begin(host.supervisord)
+    while not marker.exists():
+        time.sleep(0.005)
+
+    assert not host.fitness.refresh()
+    assert host.poll(TIMEOUT_S) is Defect.TIMEOUT
