@@ -83,11 +83,18 @@ class ReleaseMarks:
         if self.stored(group, host) or host in self.of_group(group) or self.unidentified:
             self._to_check[group, host] = None
 
-    def take_changes(self) -> list[tuple[str, str]]:
-        """Update the index, and return each group and host for which another mark applies."""
-        to_check = self._to_check
-        self._to_check = {}
-        return [(group, host) for group, host in to_check if self._update(group, host)]
+    def take_changes(self) -> list[tuple[str, str, bool]]:
+        """Update the index, and return each group and host for which another mark applies.
+
+        The third value is whether the host's `removed_groups` have changed too.
+        """
+        changes = []
+        for group, host in self._to_check:
+            removal = self.removal(group, host)
+            if self._update(group, host):
+                changes.append((group, host, removal != self.removal(group, host)))
+        self._to_check.clear()
+        return changes
 
     def _update(self, group: str, host: str) -> bool:
         stored = self.stored(group, host)

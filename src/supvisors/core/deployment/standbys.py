@@ -176,7 +176,7 @@ class Standbys:
         old_digests = {
             change.old
             for host, change in changes.items()
-            if change.old and change.new and not self._was_outdated(group, host, change.old)
+            if change.old and change.new and not self._is_catch_up(group, host, change)
         }
 
         for host, digest in self._other_holders(group, changes).items():
@@ -211,9 +211,7 @@ class Standbys:
         holders = self._other_holders(group, changes)
 
         # An operator has taken the group from one standby, and the other hosts keep it.
-        removers = [
-            h for h, change in changes.items() if not self._was_outdated(group, h, change.old)
-        ]
+        removers = [h for h, change in changes.items() if not self._is_catch_up(group, h, change)]
         if len(removers) <= sum(map(self._is_running, holders)):
             return
 
@@ -248,8 +246,17 @@ class Standbys:
                 return mark
         return None
 
-    def _was_outdated(self, group: str, host: str, digest: str) -> bool:
-        return any(mark.names(digest) for mark in self._marks.stored(group, host))
+    def _is_catch_up(self, group: str, host: str, change: _Change) -> bool:
+        for mark in self._marks.stored(group, host):
+            if not mark.names(change.old):
+                continue
+            if not change.new:
+                return mark.reason is MarkReason.REMOVED
+
+            # The hosts had identical files, and this one has not received that of the others.
+            is_later_release = change.old in mark.replaced and change.new not in mark.released
+            return not is_later_release
+        return False
 
     def _is_running(self, host: str) -> bool:
         address = self._addresses.get(host)

@@ -14,7 +14,6 @@ from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
-from supvisors.core.shared import Shared
 from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Defect
@@ -66,15 +65,28 @@ class _Survey(NamedTuple):
     defects: Mapping[str, Mapping[str, Defect]]
 
 
+class _CachedSurvey(NamedTuple):
+    """A survey, and the values from which it was made.
+
+    Attributes:
+        loadings: of all hosts, if they matter. They change without an evaluation of its programs.
+    """
+
+    survey: _Survey
+    evaluations: int
+    loadings: list[int] | None
+
+    def applies(self, evaluations: int, loadings: list[int]) -> bool:
+        return evaluations == self.evaluations and self.loadings in (None, loadings)
+
+
 class StandbyViews:
     """Derives the standbys of the applications and the warnings about them, on demand."""
 
-    def __init__(self, shared: Shared, slots: Slots, control_loop: ControlLoop) -> None:
-        self._processes = shared.processes
+    def __init__(self, slots: Slots, control_loop: ControlLoop) -> None:
         self._slots = slots
         self._control_loop = control_loop
-        #: By application, its last survey and the values on which that depends.
-        self._cache: dict[str, tuple[object, _Survey]] = {}
+        self._cache: dict[str, _CachedSurvey] = {}
 
     def statuses(self, indispensable: Set[str]) -> tuple[StandbyStatus, ...]:
         """Return the standbys of each application with `failover` that should run.
@@ -93,26 +105,26 @@ class StandbyViews:
     def _surveys(self) -> dict[str, _Survey]:
         """Return a survey of each application with `failover`, reusing those that still apply."""
         cluster = self._slots.cluster(may_act=False)
+        loadings = [host.loading for host in cluster.hosts.values()]
+
         cache = {}
         for name in self._control_loop.applications:
             if not self._slots.application_rule(name).failover:
                 continue
+            evaluations = self._control_loop.evaluations(name)
+            cached = self._cache.get(name)
+            if cached is not None and cached.applies(evaluations, loadings):
+                cache[name] = cached
+                continue
 
-            # The loading of a standby changes without an evaluation of this application.
-            members = self._processes.members(name)
-            basis: list[int] = [self._control_loop.evaluations(name)]
-            if any(process.rule.expected_loading for process in members):
-                basis += (host.loading for host in cluster.hosts.values())
-
-            known = self._cache.get(name)
-            if known is None or known[0] != basis:
-                slots = [outcome.slot for outcome in self._control_loop.of_application(name)]
-                slots.sort(key=lambda slot: slot.key)
-                known = basis, _survey(cluster, self._control_loop.application(name, ()), slots)
-            cache[name] = known
+            slots = [outcome.slot for outcome in self._control_loop.of_application(name)]
+            slots.sort(key=lambda slot: slot.key)
+            survey = _survey(cluster, self._control_loop.application(name, ()), slots)
+            needs_room = any(slot.rule.expected_loading for slot in survey.slots)
+            cache[name] = _CachedSurvey(survey, evaluations, loadings if needs_room else None)
 
         self._cache = cache
-        return {name: survey for name, (_, survey) in cache.items()}
+        return {name: cached.survey for name, cached in cache.items()}
 
     def findings(self, is_absent: Callable[[str], bool]) -> Iterator[Finding]:
         """Yield one warning for each application and condition, however many hosts it concerns.
@@ -279,7 +291,7 @@ def _why_no_candidate(cluster: Cluster, host: str, slots: Sequence[Slot]) -> _Wh
 def _status(cluster: Cluster, name: str, survey: _Survey, indispensable: Set[str]) -> StandbyStatus:
     ready = survey.ready
     others = list(survey.others[:HOSTS_LISTED_MAX])
-    uncovered_count = len(cluster.hosts) - sum(host in cluster.hosts for host in survey.covered)
+    uncovered_count = max(0, len(cluster.hosts) - len(survey.covered))
     other_count = len(survey.others) + uncovered_count
 
     # Without a quorum there is no master that could start the programs.

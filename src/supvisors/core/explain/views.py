@@ -95,7 +95,7 @@ class Views:
         self._progress = ProgressTracker(shared)
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
-        self.standbys = StandbyViews(shared, slots, control_loop)
+        self.standbys = StandbyViews(slots, control_loop)
 
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, SlotOutcome] = {}

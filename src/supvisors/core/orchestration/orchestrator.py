@@ -462,8 +462,11 @@ class Orchestrator:
             for key in keys:
                 self._handle_table_change(key)
 
-        for group, host in self.slots.marks.take_changes():
-            self._handle_mark_change(group, host)
+        for group, host, is_removal in self.slots.marks.take_changes():
+            for process in self._shared.processes.members(group):
+                self.control_loop.mark(self.slots.key_at(process.namespec, host))
+            if is_removal:
+                self._announce_removed_groups(host)
 
     def _handle_listing_change(self, address: Address, namespec: str) -> None:
         """Handle a program that a host has added to its process list, changed or removed."""
@@ -479,14 +482,10 @@ class Orchestrator:
         self.control_loop.follow_start_mode(namespec)
         self.control_loop.update_load(address.name)
 
-    def _handle_mark_change(self, group: str, host: str) -> None:
-        """Handle a host that has become outdated for a group, or is so no longer."""
-        for process in self._shared.processes.members(group):
-            self.control_loop.mark(self.slots.key_at(process.namespec, host))
-
-        removed = self.slots.marks.removed_groups(host)
+    def _announce_removed_groups(self, host: str) -> None:
+        """Pass on a change of the groups that a host must not start. Directors read the table."""
         if host == self._shared.addresses.local.name:
-            self.desired.set_removed_groups(removed)
+            self.desired.set_removed_groups(self.slots.marks.removed_groups(host))
         elif not self._coordinator.directors.includes(host):
             self.desired.version += 1  # members fetch their removed groups with the desired state
 

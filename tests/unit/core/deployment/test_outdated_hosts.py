@@ -14,7 +14,7 @@ from supvisors.domain.model import HealthLevel, ProcessInfo
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import ProgramKind
 from tests.support.core.executing import ExecutingCluster
-from tests.support.core.managed import ranks
+from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.shop import HOSTS, Shop
 
 STORE = '<application name="store"><failover>together</failover></application>'
@@ -118,6 +118,13 @@ def test_catch_up_does_not_outdate_the_other_hosts(is_templated: bool) -> None:
     assert not [each for each in shop.core.table if isinstance(each, ReleaseMark)]
 
 
+def test_later_release_on_the_outdated_hosts_outdates_the_former_canary() -> None:
+    shop = Releases()
+    shop.deploy("v2", "delta")
+    shop.deploy("v3", "beta", "gamma")
+    assert shop.outdated() == ("delta",)
+
+
 @TEMPLATES
 def test_canary_that_is_taken_back_leaves_no_warning(is_templated: bool) -> None:
     shop = Releases(is_templated=is_templated)
@@ -214,6 +221,21 @@ def test_host_that_loads_a_reverted_release_is_reported_until_the_next_update() 
     assert shop.warnings() == ["gamma has loaded the release of shop that update 7 reverted"]
     shop.deploy("bad", "beta", "delta", examined=("gamma",))
     assert not shop.warnings()
+
+
+@pytest.mark.slow
+def test_many_outdated_hosts_have_one_small_record_each_and_one_short_warning() -> None:
+    peers = [f"host{number:03}" for number in range(200)]
+    cluster = ManagedCluster(ranks(web=1), peers=peers, directors=("alpha",))
+    changes = {host: [("shop", f"old-{host}", f"new-{host}")] for host in peers[:100]}
+    cluster.core._orchestrator.standbys.record_deployment(1, changes, ["alpha"])
+    cluster.run_for(1)
+
+    marks = [each for each in cluster.core.table if isinstance(each, ReleaseMark)]
+    assert len(marks) == 100
+    assert max(len(each.replaced + each.released) for each in marks) <= 6
+    (warning,) = (each for each in cluster.core.view().notices if each.code == "host_outdated")
+    assert "host104 and 95 more are outdated" in warning.title
 
 
 def test_views_and_dumps_show_no_digest() -> None:
