@@ -151,3 +151,15 @@ def test_only_a_group_that_remains_is_warned_to_lose_its_rules(hosts: LiveCluste
     update(hosts)
     write(hosts, program("web").replace("failover = spread", ""), "alpha", "beta")
     assert "including failover: mail, web\n" in update(hosts), "the member gamma still has mail"
+
+
+def test_new_checks_of_a_fastcgi_group_restart_nothing(hosts: LiveCluster, tmp_path: Path) -> None:
+    def php(check: str) -> str:
+        section = program("php", f"socket = unix://%(here)s/php.sock\n{check}")
+        return section.replace("[program", "[fcgi-program").replace("failover = spread", "")
+
+    write(hosts, program("web") + php(""), "alpha")
+    update(hosts)
+    write(hosts, program("web") + php("liveness = tcp=1 period=1 within=1 failures=1"), "alpha")
+    assert_mentions(update(hosts, 1), "changed: php", "php:php fails a new check", "reverted")
+    assert starts(tmp_path, "php") == ["alpha"]
