@@ -131,6 +131,7 @@ nav:
       - docs/internals/checker.md
       - docs/internals/evidence.md
       - docs/internals/reconciler.md
+      - docs/internals/deployments.md
       - docs/internals/semantics.md
       - docs/internals/storage.md
       - docs/internals/identity.md

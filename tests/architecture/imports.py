@@ -83,8 +83,10 @@ ALLOWED = {
     "core.findings": _core(""),
     "core.outbox": _core("core.protocol.outputs"),
     "core.state": _core("core.protocol.messages core.rulebook core.protocol.inputs core.clock"),
+    "core.deployment.machine": _core("core.protocol.records"),
     "core.view": _core(
-        "core.findings core.protocol.messages core.protocol.records core.reconciler core.state"
+        "core.deployment.machine core.findings core.protocol.messages core.protocol.records "
+        "core.reconciler core.state"
     ),
     "core.publication": _core(
         "core.protocol.messages core.rulebook core.protocol.outputs core.outbox core.state"
@@ -96,13 +98,17 @@ ALLOWED = {
         f"{_CORE_BASE} core.cluster core.replication core.reconciler core.rulebook"
     ),
     "core.explain": _core(
-        f"{_CORE_BASE} core.view core.cluster core.control_loop core.reconciler core.rulebook"
+        f"{_CORE_BASE} core.view core.cluster core.control_loop core.reconciler core.rulebook "
+        "core.deployment.machine"
     ),
     "core.operators": _core(
         f"{_CORE_BASE} core.cluster core.control_loop core.explain.texts core.reconciler "
         "core.rulebook"
     ),
-    "core.deployment": _core(f"{_CORE_BASE} core.cluster core.control_loop core.replication"),
+    "core.deployment": _core(
+        f"{_CORE_BASE} core.cluster core.control_loop core.deployment.machine core.operators "
+        "core.reconciler core.replication core.rulebook"
+    ),
     "core.orchestration": _core(
         f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
         "core.plausibility core.control_loop core.explain core.operators core.deployment"
@@ -138,7 +144,8 @@ ALLOWED = {
         "msgspec",
     ),
     "plugin": _allow(
-        "api.roles api.table domain.notice domain.runs domain.sections files text supervision",
+        "api.roles api.table domain.deployments domain.notice domain.runs domain.sections "
+        "files text supervision",
         "supervisor",
     ),
     "supervisorctl": _allow("api.table files text", "supervisor"),

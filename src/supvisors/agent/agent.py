@@ -22,6 +22,7 @@ from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.handlers.control import HTTP_SERVER
 from supvisors.agent.handlers.queries import cluster_summary, metrics
+from supvisors.agent.handlers.rules_update import adopt_rules
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.machine.own_machine import OwnMachine
 from supvisors.agent.machine.statistics import LocalStatistics
@@ -29,7 +30,7 @@ from supvisors.agent.membership.director_role import check_director
 from supvisors.agent.membership.join import JoinService
 from supvisors.agent.network.peers import PeerBus
 from supvisors.agent.serving.alarms import Alarms
-from supvisors.agent.serving.command_runner import CommandRunner, Invocation
+from supvisors.agent.serving.command_runner import CommandRunner, Invocation, Reply
 from supvisors.agent.serving.control_socket import ControlSocket, command_log_fields
 from supvisors.agent.serving.http_watch import PROBE_PERIOD_S, HttpWatch
 from supvisors.agent.serving.router import Router
@@ -84,6 +85,7 @@ from supvisors.daemon.receive_guard import ReceiveGuard
 from supvisors.domain.model import ProcessInfo, ProcessState, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
+from supvisors.domain.sections import GroupSections
 from supvisors.publisher import HOST
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
@@ -207,8 +209,7 @@ class Agent:
             self._command_context, self.handle, self._control_socket.call_http_server, records
         )
         self._sections = SectionWatch(
-            settings.local.name,
-            self._commands.run,
+            self._adopt_rules,
             lambda name: bool(core.infos(name)) if ":" in name else core.rules.is_managed(name),
         )
         self._watch = SupervisordWatch(settings.local.name, hello, link, core, log)
@@ -646,6 +647,18 @@ class Agent:
 
     def _run(self, call: Invocation) -> None:
         self._router.run(call)
+
+    def _adopt_rules(self, groups: GroupSections, reply: Reply) -> None:
+        try:
+            command = adopt_rules(self._command_context(), groups)
+        except handlers.CommandRejectedError as error:
+            reply(fault=error.fault, text=error.text)
+            return
+
+        if command is None:
+            reply(result=True)
+        else:
+            self._commands.defer(Invocation("adoption", "adoption", (), reply), command)
 
     def _name(self) -> str:
         return self._config.settings.local.name

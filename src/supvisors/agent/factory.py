@@ -183,6 +183,7 @@ async def _build(
         digests=dataclasses.replace(_digests(settings), rules=file_rules.digest),
         rules=file_rules,
         parse_rules=rules.rules_for_core,
+        restore_rules=rules.restore,
         why_not_hosts=rules.why_not_hosts,
         probe_secret=liveness.secret,
     )

@@ -717,10 +717,11 @@ class RestoreBody(TypedDict):
 class RereadBody(TypedDict):
     """The process groups that a configuration update would add, change or remove.
 
-    `restarts`, `stops` and `new` name the processes that it would restart, stop and add. Among the
-    `restarts`, `jobs` are init jobs, and `failing` do not work now. `active` means that a process
-    of these groups runs on the host, and `unfinished` that an earlier update was not completed.
-    `notes` lists changes that need a manual step. `rules` is the host's input for `update_rules`.
+    `restarts`, `stops` and `new` name the processes that it would restart, stop and add. `rechecks`
+    get other health checks without a restart. `failing` are the processes of these groups that do
+    not work now. `notes` lists changes that need a manual step. `rules` has the host's rule
+    options, `definitions` the old and the new digest of each changed group, and `digest` that of
+    all files.
     """
 
     added: list[str]
@@ -729,38 +730,80 @@ class RereadBody(TypedDict):
     restarts: list[str]
     stops: list[str]
     new: list[str]
-    jobs: list[str]
+    rechecks: list[str]
     failing: list[str]
-    active: bool
-    unfinished: bool
     rules: str
     notes: list[str]
+    definitions: dict[str, list[str]]
     digest: str
 
 
-class UpdateBody(TypedDict):
-    """The progress of a host's last configuration update, or of its reversal.
+class PreviewBody(TypedDict):
+    """What a deployment would change.
 
-    `digest` is empty if there was none. `state` is `unfinished`, `finished` or `reverted`. `done`
-    and `waiting` list groups, and `stopping` the processes that have yet to stop. `problem` is the
-    first failure, `reverted_for` the one that caused the reversal, and `output` the end of the
-    failed program's output. Of the new processes, `starting` describes those that do not work yet,
-    `jobs` names the running init jobs, and `down` those that the master may have yet to start.
-    `healthy_s` is the shortest time for which one has worked, or -1 if none works.
+    `hosts`, `problems` and `skipped` have, by host, its changes, why it has reported none, or why
+    it was not asked. `rules` describes the changes of the rules. `digest` identifies all files.
+    `running` is the number of a deployment that has not ended, or 0. `relation` is then `attaches`
+    if that one has the same files, `replaces` if it has failed or is waiting, and `conflicts` if it
+    is making progress. Otherwise it is `follows`.
     """
 
+    hosts: dict[str, RereadBody]
+    problems: dict[str, str]
+    skipped: dict[str, str]
+    rules: list[str]
     digest: str
+    running: int
+    relation: str
+
+
+class StepBody(TypedDict):
+    """One host's part in a deployment.
+
+    `state` is `unchanged`, `pending`, `loading`, `starting`, `testing`, `passed`, `confirmed`,
+    `failed`, `reverting`, `reverted` or `skipped`. `detail` is what the host waits for, why it was
+    skipped, or what has failed after it was reverted. `failure` is why the release has failed
+    there.
+    """
+
+    address_name: str
     state: str
-    done: list[str]
-    waiting: list[str]
-    stopping: list[str]
-    problem: str
-    reverted_for: str
-    output: str
-    starting: list[str]
-    jobs: list[str]
-    down: list[str]
-    healthy_s: float
+    detail: str
+    failure: str
+
+
+class DeploymentBody(TypedDict):
+    """The record of a deployment.
+
+    `state` is `running`, `confirming` or `reverting`, and once it `has_ended`, `succeeded`,
+    `reverted`, `failed` (without a reversal) or `replaced`. `summary` is a sentence for operators.
+    The times are in POSIX seconds; `ended_at` is 0 before the end. `overdue` means that `timeout`
+    has expired during a stop or an init job. `reason` is why it has failed, and `failed_on` on
+    which host, if one is at fault. After a success, `untested` names the changed programs that have
+    run nowhere, and `still_failing` those that have worked neither before nor after it.
+    """
+
+    number: int
+    state: str
+    has_ended: bool
+    summary: str
+    groups: list[str]
+    operator: str
+    issued_at: str
+    began_at: int
+    ended_at: int
+    at_a_time: int
+    timeout: int
+    healthy_time: int
+    revert: bool
+    waiting_for: str
+    overdue: bool
+    reason: str
+    failed_on: str
+    cancelled: bool
+    untested: list[str]
+    still_failing: list[str]
+    hosts: list[StepBody]
 
 
 class RemovalBody(TypedDict):

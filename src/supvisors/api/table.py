@@ -227,24 +227,20 @@ _ADDRESSES = Parameter("names", str, "The names of hosts, separated by commas.")
 _ONLY_DEAD = Parameter(
     "only_dead", bool, "Remove no host unless all of them are dead.", default=False
 )
-_DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
-_STEP = Parameter(
-    "step",
-    str,
-    "`apply` loads the changes, and `try` also reverts them if a changed program fails. `announce` "
-    "precedes either, and makes the host warn if the update is abandoned. `revert` undoes a `try`, "
-    "and `finish` ends the trial.",
-    "apply",
+#: How long a deployment waits for each host by default, in addition to the healthy time.
+DEPLOYMENT_TIMEOUT_S: Final = 300
+_DEPLOYED_HOSTS = (
+    Parameter("hosts", str, "The hosts to include, separated by commas; empty for all.", ""),
+    Parameter("without", str, "The hosts to skip, separated by commas.", ""),
 )
-_RULES_STEP = Parameter(
-    "step",
-    str,
-    "`preview`, `apply`, `resume` to continue an unfinished update, `revert` to undo the last one, "
-    "or `adopt` to add only new groups.",
+_DEPLOYMENT_OPTIONS = (
+    Parameter("at_a_time", int, "How many hosts with running programs update together.", 1),
+    Parameter("timeout", int, "How many seconds to wait for each host.", DEPLOYMENT_TIMEOUT_S),
+    Parameter("healthy_time", int, "For how many seconds the programs must work.", HEALTHY_TIME_S),
+    Parameter("revert", bool, "Return to the previous definitions after a failure.", default=True),
+    Parameter("digest", str, "Fail unless the files are those of this preview.", ""),
 )
-_SECTIONS = Parameter(
-    "text", str, "A JSON object with the `rules` of `reread_configuration`, by host.", "{}"
-)
+_DEPLOYMENT = Parameter("number", int, "The number of a deployment, or 0 for the latest.", 0)
 _TEXT = Parameter(
     "text", str, "The content of a rules file. The default is the configured file.", ""
 )
@@ -304,9 +300,22 @@ _ROWS: Final = (
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
                 "Install a rules file on all hosts, by default the configured one.",
                 (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True, is_slow=True),
-    CommandSpec("update_rules", _ADMIN, "POST /rules/update",
-                "Store the rule options from the directors' Supervisor files, for an update.",
-                (_RULES_STEP, _SECTIONS), results.RulesBody, takes_file=True, is_slow=True),
+    CommandSpec("preview_deployment", _ADMIN, "POST /deployment/preview",
+                "Make the hosts reread their configuration, and return what a deployment would "
+                "change.",
+                _DEPLOYED_HOSTS, results.PreviewBody, is_slow=True),
+    CommandSpec("begin_deployment", _ADMIN, "POST /deployment/begin",
+                "Begin to load the hosts' changed configuration, and return the deployment's "
+                "number.",
+                (*_DEPLOYED_HOSTS, *_DEPLOYMENT_OPTIONS), int, is_asynchronous=True, is_slow=True,
+                details="The number is 0 if nothing has changed. If a deployment with the same "
+                "files is running, it is that one's."),
+    CommandSpec("cancel_deployment", _ADMIN, "POST /deployment/cancel",
+                "Begin to revert the deployment that is running, and return its number.",
+                (), int, is_asynchronous=True),
+    CommandSpec("get_deployment", _WATCH, "GET /deployment",
+                "Return the progress or the result of one of the last five deployments.",
+                (_DEPLOYMENT,), results.DeploymentBody),
     CommandSpec("get_backup", _ADMIN, "GET /backup",
                 "Return the text of a backup of the cluster's state, without secrets.", (), str),
     CommandSpec("restore_backup", _ADMIN, "POST /backup/restore",
@@ -386,14 +395,9 @@ _ROWS: Final = (
                 "Reread a supervisord's configuration, and return the changes without applying "
                 "them.",
                 (_ADDRESS,), results.RereadBody, routing=Routing.NAMED_HOST),
-    CommandSpec("update_groups", _ADMIN, "POST /addresses/{name}/update",
-                "Start applying the changes that `reread_configuration` returned.",
-                (_ADDRESS, _DIGEST, _STEP), results.UpdateBody, is_asynchronous=True,
-                routing=Routing.NAMED_HOST,
-                details="The call fails if they are outdated, and never applies them twice."),
-    CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
-                "Return the progress of the last update on a host.",
-                (_ADDRESS,), results.UpdateBody, routing=Routing.NAMED_HOST),
+    CommandSpec("get_failure_output", _VIEW, "GET /addresses/{name}/failure-output",
+                "Return the last output of the program that has failed a deployment on a host.",
+                (_ADDRESS,), str, routing=Routing.NAMED_HOST),
     CommandSpec("change_log_level", _ADMIN, "POST /loglevel",
                 "Set the log level of a host's agent, until that agent restarts.",
                 (_LEVEL, _AGENT), routing=Routing.NAMED_HOST),

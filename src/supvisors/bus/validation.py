@@ -183,6 +183,8 @@ def check_call(call: Call) -> None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
     if call.action in ("confirm", "renew") and call.leader is None:
         raise InvalidValueError("a call about a permit must come from the master")
+    if call.action == "deploy" and call.leader is None:
+        raise InvalidValueError("a step of an update must come from the master")
     if call.request is not None:
         _check_request(call.request)
         _check_documents(call.request)
@@ -236,7 +238,10 @@ def _check_request(request: Request) -> None:
 
 
 def _check_documents(request: Request) -> None:
-    if (request.action == "apply_rules") != (request.rules is not None):
+    is_deployment = request.action == "begin_deployment"
+    if is_deployment != (request.deployment is not None) or (request.steps and not is_deployment):
+        raise InvalidValueError("only a 'begin_deployment' request carries a deployment")
+    if not is_deployment and (request.action == "apply_rules") != (request.rules is not None):
         raise InvalidValueError("an 'apply_rules' request must carry rules, and others must not")
     if request.rules is not None:
         _check_table_record(request.rules)

@@ -82,9 +82,46 @@ class CommandMethods:
             "results.RulesBody", self._call("apply_rules", text, file, dry_run, is_slow=True)
         )
 
-    def update_rules(self, step: str, text: str = "{}") -> results.RulesBody:
-        """Store the rule options from the directors' Supervisor files, for an update."""
-        return cast("results.RulesBody", self._call("update_rules", step, text, is_slow=True))
+    def preview_deployment(self, *, hosts: str = "", without: str = "") -> results.PreviewBody:
+        """Make the hosts reread their configuration, and return what a deployment would change."""
+        return cast(
+            "results.PreviewBody", self._call("preview_deployment", hosts, without, is_slow=True)
+        )
+
+    def begin_deployment(
+        self,
+        *,
+        hosts: str = "",
+        without: str = "",
+        at_a_time: int = 1,
+        timeout: int = 300,
+        healthy_time: int = 10,
+        revert: bool = True,
+        digest: str = "",
+    ) -> int:
+        """Begin to load the hosts' changed configuration, and return the deployment's number."""
+        return cast(
+            "int",
+            self._call(
+                "begin_deployment",
+                hosts,
+                without,
+                at_a_time,
+                timeout,
+                healthy_time,
+                revert,
+                digest,
+                is_slow=True,
+            ),
+        )
+
+    def cancel_deployment(self) -> int:
+        """Begin to revert the deployment that is running, and return its number."""
+        return cast("int", self._call("cancel_deployment"))
+
+    def get_deployment(self, *, number: int = 0) -> results.DeploymentBody:
+        """Return the progress or the result of one of the last five deployments."""
+        return cast("results.DeploymentBody", self._call("get_deployment", number))
 
     def get_backup(self) -> str:
         """Return the text of a backup of the cluster's state, without secrets."""
@@ -202,13 +239,9 @@ class CommandMethods:
         """Reread a supervisord's configuration, and return the changes without applying them."""
         return cast("results.RereadBody", self._call("reread_configuration", name))
 
-    def update_groups(self, name: str, digest: str, *, step: str = "apply") -> results.UpdateBody:
-        """Start applying the changes that `reread_configuration` returned."""
-        return cast("results.UpdateBody", self._call("update_groups", name, digest, step))
-
-    def get_update(self, name: str) -> results.UpdateBody:
-        """Return the progress of the last update on a host."""
-        return cast("results.UpdateBody", self._call("get_update", name))
+    def get_failure_output(self, name: str) -> str:
+        """Return the last output of the program that has failed a deployment on a host."""
+        return cast("str", self._call("get_failure_output", name))
 
     def change_log_level(self, level: str, *, address: str = "") -> None:
         """Set the log level of a host's agent, until that agent restarts."""
@@ -498,7 +531,10 @@ class AsyncCommandMethods:
     conciliate = _async(CommandMethods.conciliate)
     invite = _async(CommandMethods.invite)
     apply_rules = _async(CommandMethods.apply_rules)
-    update_rules = _async(CommandMethods.update_rules)
+    preview_deployment = _async(CommandMethods.preview_deployment)
+    begin_deployment = _async(CommandMethods.begin_deployment)
+    cancel_deployment = _async(CommandMethods.cancel_deployment)
+    get_deployment = _async(CommandMethods.get_deployment)
     get_backup = _async(CommandMethods.get_backup)
     restore_backup = _async(CommandMethods.restore_backup)
     restart = _async(CommandMethods.restart)
@@ -526,8 +562,7 @@ class AsyncCommandMethods:
     get_versions = _async(CommandMethods.get_versions)
     check_configuration = _async(CommandMethods.check_configuration)
     reread_configuration = _async(CommandMethods.reread_configuration)
-    update_groups = _async(CommandMethods.update_groups)
-    get_update = _async(CommandMethods.get_update)
+    get_failure_output = _async(CommandMethods.get_failure_output)
     change_log_level = _async(CommandMethods.change_log_level)
     start_programs = _async(CommandMethods.start_programs)
     stop_programs = _async(CommandMethods.stop_programs)

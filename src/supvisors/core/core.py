@@ -94,7 +94,7 @@ from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.replication.streamed import StreamStore
 from supvisors.core.replication.table import Table
 from supvisors.core.report import SelfReport
-from supvisors.core.rulebook import NO_RULES, RuleBook, RulesParser
+from supvisors.core.rulebook import NO_RULES, RuleBook, RulesParser, RulesRestorer
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
@@ -194,6 +194,7 @@ class Core:
         *,
         rules: RuleBook = NO_RULES,
         parse_rules: RulesParser = lambda _record: None,
+        restore_rules: RulesRestorer = lambda _record, _previous: None,
         why_not_hosts: Callable[[int], str] = lambda _count: "",
         incarnation: str = "",
         digests: Digests = NO_DIGESTS,
@@ -227,7 +228,13 @@ class Core:
 
         self._rules = ActiveRules(shared, coordinator, digests.rules, parse_rules)
         orchestrator = Orchestrator(
-            shared, coordinator, options.policy, self._rules, probe_secret, why_not_hosts
+            shared,
+            coordinator,
+            options.policy,
+            self._rules,
+            probe_secret,
+            why_not_hosts,
+            restore_rules,
         )
         self._orchestrator = orchestrator
 

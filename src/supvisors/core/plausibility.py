@@ -21,6 +21,7 @@ from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     ClusterRecord,
+    Deployment,
     DesiredState,
     DirectorRecord,
     ReleaseMark,
@@ -92,7 +93,7 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
         return is_plausible_timestamp(record.deleted_at, wall_ns)
     if isinstance(record, ApplicationRecord):
         return is_plausible_timestamp(record.round, wall_ns)
-    if isinstance(record, DesiredState | Assignment | RulesRecord | ReleaseMark):
+    if isinstance(record, DesiredState | Assignment | RulesRecord | ReleaseMark | Deployment):
         return is_plausible_timestamp(record.timestamp, wall_ns)
     return True
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import stops_of
+from supvisors.core.explain.deployments import deployment_warnings
 from supvisors.core.explain.diagnosis import diagnose, stalled_supervisords, why_no_master
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.findings import Finding
@@ -355,6 +356,8 @@ class SelfReport:
         findings = self._findings(intents)
         jobs = views.jobs()
         findings += job_findings(jobs, self._clock.wall_ns // NS_PER_S)
+        deployments = self._orchestrator.deployments.stored()
+        findings += map(Finding, deployment_warnings(deployments))
 
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)
@@ -397,6 +400,8 @@ class SelfReport:
             findings=tuple(findings),
             jobs=jobs,
             standbys=() if is_member else views.standbys.statuses(self._indispensable_voters()),
+            versions=tuple(self._versions()),
+            deployments=deployments,
             is_current=views.is_current,
         )
 
@@ -481,3 +486,8 @@ class SelfReport:
             if address.state is AddressState.RUNNING:
                 digests = self.digests if address.heartbeat is None else address.heartbeat.digests
                 yield address.name, digests.rules
+
+    def _versions(self) -> Iterator[tuple[str, str]]:
+        for address in self._addresses:
+            if address.state is AddressState.RUNNING and address.heartbeat is not None:
+                yield address.name, address.heartbeat.digests.version

@@ -6,7 +6,7 @@ section 9).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.protocol.records import RulesRecord
@@ -65,6 +65,9 @@ class _NoRules:
 NO_RULES: Final[RuleBook] = _NoRules()
 #: Returns the rules of a record, or None if they are invalid. It must be a pure function.
 RulesParser = Callable[[RulesRecord], RuleBook | None]
+#: Returns a record with the sections from `Deployment.previous_rules`, or None if those rules would
+#: be invalid. It must be a pure function.
+RulesRestorer = Callable[[RulesRecord, Sequence[str]], RulesRecord | None]
 
 
 def is_automatic(application: ApplicationRule, process: ProcessRule) -> bool:

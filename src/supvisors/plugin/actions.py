@@ -18,6 +18,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
+from supvisors.domain.deployments import StepCommand
 from supvisors.domain.runs import (
     BY_NOTHING,
     COMMAND_TIMEOUT_S,
@@ -92,8 +93,8 @@ class SupervisorActions:
             "shutdown": self._shutdown,
             "witness": self._handle_probe_request,
             "reread": lambda: json.dumps(update.reread()),
-            "update": lambda **step: json.dumps(update.perform(**step)),
-            "progress": lambda: json.dumps(update.progress()),
+            "deploy": lambda argument: update.perform(StepCommand.decode(argument)).encode(),
+            "failure_output": lambda: json.dumps(update.failure_output()),
         }
 
     def perform(self, request: dict[str, Any]) -> dict[str, Any]:

@@ -220,8 +220,7 @@ class Assembly:
 
     def _warnings(self) -> list[dict[str, str]]:
         problems = (self._directory.problem, self._pid_table.problem, self.runs.files.problem)
-        update = self._update and self._guard.wrap(self._update.warning, None)()
-        return [asdict(problem) for problem in (*problems, update) if problem]
+        return [asdict(problem) for problem in problems if problem]
 
     def _rule_sections(self) -> dict[str, Any]:
         """Return the fields of a `WarningsFrame` that describe the rule options."""

@@ -92,7 +92,7 @@ def test_guide_deploys_and_rolls_back_code_and_definitions(hosts: Mapping[str, H
     run_page(gamma, breakage)
     assert command_line() == changed
     expect("alpha 1")
-    wait_for(lambda: "update_reverted" in warnings(), "a warning about the revert")
+    wait_for(lambda: "update_failed" in warnings(), "a warning about the revert")
     run_page(gamma, repair)
 
     run_page(gamma, REPLICAS)

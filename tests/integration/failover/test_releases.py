@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from itertools import groupby
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import Any, BinaryIO, Final
 
 import pytest
 
@@ -108,10 +108,29 @@ class Shop:
         self.hosts.wait_operation()
         self.hosts.wait_consistent()
 
-    def wait_unfinished(self, *names: str) -> None:
-        """Wait until exactly these hosts have saved that an update has not succeeded."""
-        files = {self.directory / name / "state/unfinished_groups.json" for name in names}
-        wait_for(lambda: set(self.directory.glob("*/state/unfinished_groups.json")) == files)
+    def record(self) -> Any:
+        return self.hosts.by_name[self.hosts.names[-1]].rpc().supvisors.get_deployment()
+
+    def wait_result(self, state: str) -> None:
+        wait_for(lambda: self.record()["has_ended"], lambda: str(self.record()))
+        assert self.record()["state"] == state, self.record()
+
+    def wait_step(self, host: str, state: str) -> None:
+        def states() -> dict[str, str]:
+            return {each["address_name"]: each["state"] for each in self.record()["hosts"]}
+
+        wait_for(lambda: states()[host] == state, lambda: str(self.record()))
+
+    def wait_unrestored(self, *names: str) -> None:
+        """Wait until there is one warning about a failed update, which names these hosts."""
+
+        def is_warned() -> bool:
+            found = self.hosts.warnings_with(self.hosts.names[-1], "update_failed")
+            if not names:
+                return not found
+            return len(found) == 1 and f"files on {', '.join(names)} may" in found[0]
+
+        wait_for(is_warned, self.hosts.logs)
 
     def wait_warnings(self, code: str, count: int) -> None:
         last = self.hosts.names[-1]
@@ -187,12 +206,11 @@ def test_a_bad_release_is_reverted_in_place_or_kept_there(tmp_path: Path) -> Non
     with open_shop(tmp_path, "db web worker") as shop:
         shop.run("stop", "shop:worker0")
         shop.write(web="broken", worker="v2")
-        assert_mentions(shop.update(status=1), "ImportError: payments", "reverted on alpha")
+        assert_mentions(shop.update(status=1), "ImportError: payments", "alpha: reverted")
         assert shop.starts() == ["start web broken alpha", "start web v1 alpha"]
-        shop.wait_warnings("update_reverted", 3)
+        shop.wait_unrestored("alpha", "beta", "gamma")
         shop.write(web="v1", worker="v1")
-        shop.wait_warnings("update_reverted", 0)
-        shop.wait_unfinished()
+        shop.wait_unrestored()
 
         shop.write(web="broken")
         shop.update("--no-revert", status=1)
@@ -211,7 +229,6 @@ def test_a_standby_that_has_loaded_a_reverted_release_warns_until_it_is_updated(
         shop.write(web="v2")
         with shop.running(*UPDATE, "600") as command:
             shop.wait("start web v2 alpha")
-            shop.wait_unfinished("alpha", "beta", "gamma")
             if loaded_by == "reboot in the trial":
                 shop.reboot("beta")
             (tmp_path / "web.v2.alpha").touch()
@@ -219,37 +236,38 @@ def test_a_standby_that_has_loaded_a_reverted_release_warns_until_it_is_updated(
         if loaded_by == "reboot":
             shop.reboot("beta")
         elif loaded_by in ("reload", "update"):
-            shop.wait_warnings("update_reverted", 3)
+            shop.wait_unrestored("alpha", "beta", "gamma")
             shop.hosts.by_name["beta"].ctl(loaded_by)
-        shop.wait_warnings("update_reverted", 2)
-        shop.wait_warnings("update_not_confirmed", 1)
+        shop.wait_warnings("host_outdated", 1)
         shop.hosts.wait_operation()
 
         shop.write(web="v1")
-        shop.wait_warnings("update_reverted", 0)
-        shop.wait_warnings("update_not_confirmed", 1)
-        (warning,) = shop.hosts.warnings_with("gamma", "update_not_confirmed")
+        shop.wait_unrestored("beta")
+        (warning,) = shop.hosts.warnings_with("gamma", "host_outdated")
         assert_mentions(warning, "beta", "shop", "supvisors cluster update")
-        shop.wait_unfinished("beta")
         shop.hosts.wait_consistent()
         shop.update()
-        shop.wait_warnings("update_not_confirmed", 0)
-        shop.wait_unfinished()
+        shop.wait_warnings("host_outdated", 0)
+        shop.wait_unrestored()
         shop.run("move", "shop", "beta")
         assert shop.starts() == ["start web v1 beta"]
 
 
-def test_an_update_without_changes_ends_a_failed_one_on_a_rebooted_host(tmp_path: Path) -> None:
+def test_a_failed_release_that_a_reboot_has_loaded_is_tested_again(tmp_path: Path) -> None:
     with open_shop(tmp_path, "web", count=1) as shop:
-        shop.write(web="broken")
-        shop.update(status=1)
+        shop.write(web="v2")
+        (tmp_path / "web.v2.alpha").touch()
+        shop.run(*UPDATE, "600", status=1)
         shop.hosts.by_name["alpha"].stop()
-        shop.write(web="v1")
         shop.hosts.by_name["alpha"].start()
-        shop.wait("start web v1 alpha")
-        shop.wait_unfinished("alpha")
-        shop.update()
-        shop.wait_unfinished()
+        shop.wait_warnings("host_outdated", 1)
+        assert "shop:web" in shop.run(*UPDATE, "600", status=1)
+
+        (tmp_path / "web.v2.alpha").unlink()
+        shop.run("restart", "shop")
+        assert "update 3 of shop succeeded" in shop.update()
+        shop.wait_warnings("host_outdated", 0)
+        shop.wait_unrestored()
 
 
 def test_an_update_of_the_restored_files_ends_several_failed_ones(tmp_path: Path) -> None:
@@ -260,7 +278,7 @@ def test_an_update_of_the_restored_files_ends_several_failed_ones(tmp_path: Path
         shop.update(status=1)
         shop.write(web="v1")
         shop.update()
-        shop.wait_unfinished()
+        shop.wait_unrestored()
 
 
 def block_reader(fifo: Path) -> BinaryIO:
@@ -289,7 +307,7 @@ def test_a_comparison_that_began_before_a_revert_does_not_end_its_warning(tmp_pa
             shop.update(status=1)
             os.mkfifo(fifo)
         with block_reader(fifo) as writer:
-            shop.wait_warnings("update_reverted", 1)
+            shop.wait_warnings("update_failed", 1)
             shop.hosts.by_name["alpha"].stop()
             with pytest.raises(BrokenPipeError):  # the reader does not outlive supervisord
                 os.write(writer.fileno(), b"\n")
@@ -312,9 +330,9 @@ def test_a_hung_comparison_does_not_block_supervisord(tmp_path: Path) -> None:
         shop.write(web="v1")
         shop.run("start", "shop")
         shop.wait("start web v1 alpha")
-        shop.wait_warnings("update_reverted", 1)
+        shop.wait_warnings("update_failed", 1)
         writer.close()
-        shop.wait_warnings("update_reverted", 0)
+        shop.wait_warnings("update_failed", 0)
 
 
 def test_a_hung_comparison_does_not_keep_a_start_on_a_stalled_host(tmp_path: Path) -> None:
@@ -330,7 +348,7 @@ def test_a_hung_comparison_does_not_keep_the_warning_after_a_reread(tmp_path: Pa
         shop.write(web="v1")
         shop.hosts.by_name["alpha"].ctl("reread")
         wait_for(
-            lambda: not shop.hosts.warnings_with("alpha", "update_reverted"),
+            lambda: not shop.hosts.warnings_with("alpha", "update_failed"),
             timeout_s=file_comparison.TIMEOUT_S / 2,
         )
 
@@ -356,7 +374,7 @@ def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_pat
         shop.wait("start worker0 v1 alpha")
 
 
-def test_an_update_is_completed_after_its_host_has_died_in_a_stop(tmp_path: Path) -> None:
+def test_an_update_completes_itself_after_its_host_has_died_in_a_stop(tmp_path: Path) -> None:
     with open_shop(tmp_path, "db web worker") as shop:
         shop.write(web="v2", worker="v2")
         (tmp_path / "web.busy").touch()
@@ -364,12 +382,94 @@ def test_an_update_is_completed_after_its_host_has_died_in_a_stop(tmp_path: Path
             shop.wait("stopping web v1 alpha")
             shop.hosts.kill_host("alpha")
         (tmp_path / "web.busy").unlink()
-        shop.wait("start worker0 v1 beta")
-        shop.wait_warnings("update_unfinished", 2)
-        shop.update()
-        assert "start web v2 beta" in shop.journal()
+
+        shop.wait_result("succeeded")
         shop.wait("start worker0 v2 beta")
-        shop.wait_warnings("update_unfinished", 0)
+        web_starts = [each for each in shop.starts() if each.startswith("start web")]
+        assert web_starts == ["start web v1 beta", "start web v2 beta"]
+        assert shop.record()["summary"] == "update 1 of shop succeeded without alpha"
+
+
+def test_a_second_command_attaches_is_rejected_or_cancels(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=2) as shop:
+        shop.write(web="v2")
+        with shop.running(*UPDATE, "600") as command:
+            shop.wait("start web v2 alpha")
+            shop.wait_step("alpha", "testing")
+            command.send_signal(signal.SIGINT)
+            assert "update 1 goes on without this command" in command.communicate()[1]
+
+        with shop.running("cluster", "update") as attached:
+            assert attached.stdout is not None
+            assert "update 1 is already running" in attached.stdout.readline()
+
+            shop.write(web="v3")
+            assert_mentions(shop.update(status=1), "update 1 is running with other", "--cancel")
+            assert "was cancelled" in shop.run("cluster", "update", "--cancel")
+            assert attached.wait(TIMEOUT_S) == 1
+
+        assert shop.starts() == ["start web v1 alpha"]
+        assert "no update is running" in shop.run("cluster", "update", "--cancel", status=1)
+
+
+def test_corrected_files_replace_a_waiting_update_and_revert_to_the_last_good_release(
+    tmp_path: Path,
+) -> None:
+    with open_shop(tmp_path, "web", count=2) as shop:
+        shop.write(web="stuck")
+        with shop.running(*UPDATE, "0") as first:
+            shop.wait("start web stuck alpha")
+            shop.write(web="broken")
+            assert_mentions(shop.update(status=1), "replaces update 1", "alpha: reverted")
+            assert "replaced by update 2" in first.communicate()[1]
+        assert shop.starts() == ["start web broken alpha", "start web v1 alpha"]
+
+
+def test_files_that_change_before_their_host_loads_them_fail_the_update(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=2) as shop:
+        shop.write(web="v2")
+        (tmp_path / "web.busy").touch()
+        with shop.running(*UPDATE, "0") as command:
+            shop.wait("stopping web v1 alpha")
+            shop.write(web="v3")
+            (tmp_path / "web.busy").unlink()
+            assert "on beta (its files have changed since" in command.communicate()[1]
+        assert shop.starts() == ["start web v2 alpha", "start web v1 alpha"]
+
+
+def test_a_timeout_during_a_stop_ends_only_the_command(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "worker", count=1) as shop:
+        shop.write(worker="v2")
+        (tmp_path / "worker0.busy").touch()
+        assert_mentions(shop.update("--timeout", "1", status=1), "shop:worker0 to stop", "--cancel")
+        shop.wait_warnings("update_overdue", 1)
+
+        (tmp_path / "worker0.busy").unlink()
+        shop.wait("start worker0 v2 alpha")
+        shop.wait_warnings("update_overdue", 0)
+
+
+def test_only_a_deterioration_reverts_a_release(tmp_path: Path) -> None:
+    def others(version: str) -> str:
+        recycling = f"[program:recycling]\ncommand = sh -c 'sleep 0.5' {version}\n"
+        idle = f"[program:idle]\ncommand = false {version}\nautostart = false\n"
+        broken = f"[program:dashboard]\ncommand = false {version}\nstartretries = 0\n"
+        return f"{recycling}startsecs = 0\nautorestart = true\n{idle}{broken}"
+
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(other=others("v1"))
+        shop.hosts.by_name["alpha"].ctl("update")
+        shop.hosts.by_name["alpha"].wait_state("dashboard", "FATAL")
+
+        shop.write(web="v2", other=others("v2"))
+        output = shop.run(*UPDATE, "2", status=1)
+        assert_mentions(output, "succeeded, but dashboard:dashboard did not work before")
+        assert "not tested, because they are not running: idle:idle" in output
+        assert shop.starts() == ["start web v2 alpha"]
+
+        # A release that changes nothing else is a repair, which must work.
+        shop.write(other=others("v2").replace("v2\nstartretries", "v3\nstartretries"))
+        assert "alpha: reverted" in shop.update(status=1)
 
 
 def test_a_late_failure_reverts_all_replicas_and_a_removed_program(tmp_path: Path) -> None:
@@ -443,7 +543,7 @@ def test_a_server_that_exits_with_0_is_reverted(tmp_path: Path) -> None:
         shop.write(other=server.format(1000))
         shop.run(*UPDATE, "2")
         shop.write(other=server.format(2))
-        assert_mentions(shop.run(*UPDATE, "9", status=1), "plain has exited", "reverted on alpha")
+        assert_mentions(shop.run(*UPDATE, "9", status=1), "plain has exited", "alpha: reverted")
 
 
 def test_a_rolling_restart_ends_at_a_copy_that_exits_with_0(tmp_path: Path) -> None:
@@ -466,6 +566,7 @@ def test_supervisorctl_update_ends_the_trial_of_its_group(tmp_path: Path) -> Non
         shop.write(web="v3")
         shop.hosts.by_name["alpha"].ctl("update")
         shop.wait("start web v3 alpha")
+        wait_for(lambda: shop.record()["has_ended"], lambda: str(shop.record()))
         shop.update("--timeout", "10")
         assert shop.starts() == ["start web v3 alpha"]
 
@@ -474,7 +575,7 @@ def test_an_update_stops_no_program_whose_requirement_is_down(tmp_path: Path) ->
     with open_shop(tmp_path, "db web", web="<requires>:db</requires>", count=1) as shop:
         shop.run("stop", "shop:db")
         shop.write(web="v2")
-        assert_mentions(shop.update("--timeout", "2", status=1), "nothing was updated", "shop:db")
+        assert_mentions(shop.update("--timeout", "2", status=1), "could not start again", "shop:db")
         assert shop.journal() == []
 
 

@@ -176,7 +176,8 @@ def test_update_of_the_group_cancels_a_health_restart(tmp_path: Path) -> None:
         web = begin_health_restart(shop, "web")
         edit(shop.host.conf, "stopwaitsecs = 300", "stopwaitsecs = 1")
         rpc = shop.host.rpc().supvisors
-        rpc.update_groups("alpha", rpc.reread_configuration("alpha")["digest"])
+        rpc.begin_deployment("", "", 1, 300, 0)
+        wait_for(lambda: "to stop" in rpc.get_deployment()["hosts"][0]["detail"], shop.hosts.logs)
         os.kill(web, signal.SIGKILL)
         shop.host.wait_state("shop:slow", "STOPPING")  # it follows web in the stop order
         wait_for(lambda: shop.pid("web") != web)
@@ -184,7 +185,7 @@ def test_update_of_the_group_cancels_a_health_restart(tmp_path: Path) -> None:
         for pid in filter(None, (slow, respawned)):
             os.kill(pid, signal.SIGKILL)
         assert not respawned
-        wait_for(lambda: rpc.get_update("alpha")["done"], shop.hosts.logs)
+        wait_for(lambda: rpc.get_deployment()["has_ended"], shop.hosts.logs)
         shop.host.wait_state("shop:web", "RUNNING")  # the update is not an operator's stop
 
 

@@ -80,8 +80,8 @@ def use_the_plugin(host: LiveHost) -> None:
 
     host.write(PROGRAMS.format(seconds=2000), options, base)
     supvisors = host.rpc().supvisors
-    supvisors.update_groups("alpha", supvisors.reread_configuration("alpha")["digest"])
-    wait_for(lambda: supvisors.get_update("alpha")["done"], "the update")
+    supvisors.begin_deployment("", "", 1, 300, 0)
+    wait_for(lambda: supvisors.get_deployment()["has_ended"], "the update")
 
     assert host.stop() == 0
 

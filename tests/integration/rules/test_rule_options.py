@@ -87,7 +87,7 @@ def test_rules_are_reverted_and_do_not_judge_the_old_release(
     wait_for(lambda: len(starts(tmp_path, "web")) == 3)
     checks = "instances = each\nreadiness = log=up within=5\nliveness = tcp=1 period=1 within=1"
     write(hosts, program("web", f"{checks} failures=1", "exec sleep 999"))
-    assert_mentions(update(hosts, 1, "60"), "rules: updated", "rules: reverted")
+    assert_mentions(update(hosts, 1, "60"), "rules: reverted")
     assert rule(hosts)["liveness"] == {}
     assert set(starts(tmp_path, "web")[3:]) == {"alpha"}
 

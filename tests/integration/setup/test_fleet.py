@@ -17,6 +17,7 @@ import pytest
 
 import supvisors
 from supvisors.cli.commands import fleet
+from supvisors.cli.commands.update import update
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import run
 from tests.support.live.cluster import EVERY_S, LONG, LiveCluster, now
@@ -87,7 +88,7 @@ def run_command(
     hosts: LiveCluster, command: Callable[..., int], at: str = "alpha", **options: Any
 ) -> str:
     """Run a `cluster` subcommand; return its output, followed by its error or exit status."""
-    if command is fleet.update:
+    if command is update:
         options.setdefault("healthy_time_s", 0)
     with redirect_stdout(io.StringIO()) as out:
         try:
@@ -107,17 +108,20 @@ def shop(lines: str, command: str = "sleep 1000") -> str:
     return programs(SHOP, {"web": command}, {"web": lines}) + MAIL
 
 
-def begin(hosts: LiveCluster, name: str) -> str:
+def begin(hosts: LiveCluster, name: str) -> None:
+    hosts.by_name["alpha"].rpc().supvisors.begin_deployment(name, "", 1, 300, 0)
+
+
+def wait_result(hosts: LiveCluster) -> str:
     rpc = hosts.by_name["alpha"].rpc().supvisors
-    digest: str = rpc.reread_configuration(name)["digest"]
-    rpc.update_groups(name, digest)
-    return digest
+    wait_for(lambda: rpc.get_deployment()["has_ended"], hosts.logs, every_s=EVERY_S)
+    return str(rpc.get_deployment()["state"])
 
 
 def wait_asked(hosts: LiveCluster, name: str) -> None:
     def answers() -> object:
         with suppress(Fault):
-            return hosts.by_name["alpha"].rpc().supvisors.get_update(name)
+            return hosts.by_name["alpha"].rpc().supvisors.reread_configuration(name)
         return None
 
     wait_for(answers, hosts.logs, every_s=EVERY_S)
@@ -139,7 +143,7 @@ def reread_changes_nothing(hosts: LiveCluster) -> None:
 
 def an_error_on_one_host_blocks_the_update(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = soon"), "beta")
-    output = run_command(hosts, fleet.update, yes=True)
+    output = run_command(hosts, update, yes=True)
     assert "beta:\n  failed: " in output
     assert "'soon'" in output
     assert "nothing was updated due to errors on beta" in output
@@ -155,10 +159,10 @@ def an_error_on_one_host_blocks_the_update(hosts: LiveCluster) -> None:
 def a_change_after_the_preview_is_rejected(hosts: LiveCluster) -> None:
     rpc = hosts.by_name["alpha"].rpc().supvisors
     write(hosts, shop("stopwaitsecs = 8"), "beta")
-    shown = rpc.reread_configuration("beta")
+    shown = rpc.preview_deployment()
     write(hosts, shop("stopwaitsecs = 9"), "beta")
-    with pytest.raises(Fault, match="changed after the preview"):
-        rpc.update_groups("beta", shown["digest"])
+    with pytest.raises(Fault, match="changed since the preview"):
+        rpc.begin_deployment("", "", 1, 300, 0, True, shown["digest"])
     assert "mail:mail" not in hosts.by_name["beta"].states()
 
 
@@ -168,8 +172,10 @@ def the_hosts_are_updated_in_turn(hosts: LiveCluster) -> None:
     wait_copies(hosts, "shop:db", [])
     since = now()
     plain = pid_of(hosts, "ntp", "beta")
-    output = run_command(hosts, fleet.update, yes=True)
-    assert output.endswith("beta: updated\nalpha: updated\ngamma: updated\nstatus 0\n"), output
+    output = run_command(hosts, update, yes=True)
+    result = "beta: updated\nalpha: updated\ngamma: updated\nupdate 1 of mail, shop succeeded\n"
+    assert result in output, output
+    assert output.endswith("status 0\n"), output
     wait_copies(hosts, "mail:mail", hosts.names)
     received = changes(hosts, "alpha", since)
     steps = [
@@ -181,24 +187,21 @@ def the_hosts_are_updated_in_turn(hosts: LiveCluster) -> None:
     assert {change[0] for change in received} == {"shop:web", "mail:mail"}
     assert pid_of(hosts, "ntp", "beta") == plain
     assert "shop:web" not in hosts.by_name["gamma"].states()
-    assert (
-        run_command(hosts, fleet.update) == "alpha, beta, gamma:\n  no group to update\nstatus 0\n"
-    )
+    assert run_command(hosts, update) == "alpha, beta, gamma:\n  no group to update\nstatus 0\n"
 
 
 def a_member_cannot_update_other_hosts(hosts: LiveCluster) -> None:
-    output = run_command(hosts, fleet.update, "beta", yes=True)
-    assert output.startswith("beta:\n  no group to update\n")
-    assert_mentions(output, "nothing was updated", "alpha, gamma")
+    output = run_command(hosts, update, "beta", yes=True)
     # In a mesh the other hosts reject the request. Otherwise beta cannot even send it to them.
     is_mesh = "cluster = mesh" in hosts.options
     assert ("only from the directors" if is_mesh else "beta is not allowed to send") in output
+    assert "status 0" not in output
 
 
 def the_preview_reports_a_misspelled_rule_option(hosts: LiveCluster) -> None:
     usual = shop("stopwaitsecs = 9")
     write(hosts, f"{usual}{MAIL}failovr = together\n", "alpha")
-    preview = run_command(hosts, partial(fleet.update, dry_run=True))
+    preview = run_command(hosts, partial(update, dry_run=True))
     assert_mentions(preview, "alpha", "[program:mail] failovr", "If you meant failover")
     write(hosts, usual, "alpha")
 
@@ -208,24 +211,23 @@ def the_agent_is_not_updated(hosts: LiveCluster) -> None:
     pid = alpha.agent_pid()
     usual = shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
-    preview = run_command(hosts, partial(fleet.update, dry_run=True))
+    preview = run_command(hosts, partial(update, dry_run=True))
     assert_mentions(preview, "loglevel", "'supervisorctl restart supvisors'")
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
     assert "run 'supervisorctl update supvisors' on that host" in run_command(
-        hosts, fleet.update, yes=True
+        hosts, update, yes=True
     )
-    assert begin(hosts, "alpha") == alpha.rpc().supvisors.get_update("alpha")["digest"]
     assert alpha.agent_pid() == pid
     write(hosts, usual, "alpha")
 
 
 def a_failing_program_stops_the_update(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
-    output = run_command(hosts, fleet.update, yes=True, no_revert=True)
+    output = run_command(hosts, update, yes=True, no_revert=True)
     assert "alpha: failed: bad:bad failed to start" in output
-    assert "was not started on beta, gamma" in output
+    assert "not started on beta, gamma" in output
     assert "bad:bad" not in hosts.by_name["beta"].states()
-    retry = run_command(hosts, fleet.update, yes=True)
+    retry = run_command(hosts, update, yes=True)
     assert "alpha: failed: bad:bad failed to start" in retry
     assert "bad:bad" not in hosts.by_name["beta"].states()
 
@@ -236,14 +238,14 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
     for _attempt in range(2):
         output = run_command(
             hosts,
-            fleet.update,
+            update,
             only=["alpha", "beta"],
             yes=True,
             healthy_time_s=100,
             no_revert=True,
         )
         assert "alpha: failed: bad:bad " in output
-        assert "was not started on beta" in output
+        assert "not started on beta" in output
         assert "bad:bad" not in hosts.by_name["beta"].states()
     for name in ("alpha", "beta"):  # a director and a member
         wait_for(partial(has_crash_loop_warning, hosts, name), hosts.logs, every_s=EVERY_S)
@@ -252,7 +254,7 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
     assert_mentions(check.stdout, "bad:bad", "crash loop on alpha", "exit code 1")
     hosts.by_name["alpha"].stop_restarting_group("bad")
     wait_for(lambda: not has_crash_loop_warning(hosts, "alpha"), hosts.logs, every_s=EVERY_S)
-    assert "beta: reverted" in run_command(hosts, fleet.update, yes=True)
+    assert "beta: reverted" in run_command(hosts, update, yes=True)
 
 
 def has_crash_loop_warning(hosts: LiveCluster, name: str) -> bool:
@@ -270,16 +272,17 @@ def slow_stop(hosts: LiveCluster, lines: str) -> LiveHost:
 def an_update_outlives_the_agent(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 30", SLOW), "beta")
     begin(hosts, "beta")
-    wait_for(lambda: hosts.by_name["alpha"].rpc().supvisors.get_update("beta")["done"])
+    assert wait_result(hosts) == "succeeded"
     beta = slow_stop(hosts, "stopwaitsecs = 31")
     with ThreadPoolExecutor(1) as pool:
-        output = pool.submit(run_command, hosts, fleet.update, only=["beta"], yes=True)
+        output = pool.submit(run_command, hosts, update, only=["beta"], yes=True)
         old = beta.wait_state("shop:web", "STOPPING")["pid"]
-        with pytest.raises(Fault, match=r"in progress.*group shop"):
-            hosts.by_name["alpha"].rpc().supvisors.reread_configuration("beta")
+        preview = hosts.by_name["alpha"].rpc().supvisors.preview_deployment("beta")
+        assert preview["relation"] == "attaches"
         hosts.signal_agent("beta", signal.SIGKILL)
         (beta.directory / "go").touch()
-        assert output.result().endswith("beta: updated\nstatus 0\n"), hosts.logs()
+        assert "beta: updated\n" in output.result(), hosts.logs()
+        assert output.result().endswith("status 0\n")
     wait_copies(hosts, "shop:web", ["beta"], "beta")
     assert pid_of(hosts, "shop:web", "beta") != old
 
@@ -294,20 +297,21 @@ def a_reload_meets_an_update(hosts: LiveCluster) -> None:
     beta.rpc().supervisor.restart()
     (beta.directory / "go").touch()
     wait_for(lambda: ("shop:web", "beta", "RUNNING") in changes(hosts, "alpha", since), hosts.logs)
-    wait_asked(hosts, "beta")
-    assert hosts.by_name["alpha"].rpc().supvisors.get_update("beta")["digest"] == ""
+    assert wait_result(hosts) == "reverted"
+    assert "files have changed" in hosts.by_name["alpha"].rpc().supvisors.get_deployment()["reason"]
 
 
 def a_host_does_not_answer(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9"))
     hosts.signal_supervisord("gamma", signal.SIGSTOP)
     try:
-        output = run_command(hosts, fleet.update, yes=True)
+        output = run_command(hosts, update, yes=True)
         assert "gamma:\n  failed: it " in output
         assert_mentions(output, "nothing was updated", "on gamma.", "--without")
         assert "bad:bad" in hosts.by_name["alpha"].states()
-        output = run_command(hosts, fleet.update, without=["gamma"], yes=True)
-        assert output.endswith("alpha: updated\nstatus 0\n")
+        output = run_command(hosts, update, without=["gamma"], yes=True)
+        assert "alpha: updated\n" in output
+        assert output.endswith("status 0\n")
         assert "bad:bad" not in hosts.by_name["alpha"].states()
     finally:
         hosts.signal_supervisord("gamma", signal.SIGCONT)

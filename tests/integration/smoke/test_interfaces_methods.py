@@ -309,7 +309,8 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
     # tests/integration/commands/test_one_host.py
     tried_here |= {"plan_on_host", "move_process", "keep_copy"}
     tried_here |= {"get_backup", "restore_backup"}  # tests/integration/storage/test_backup.py
-    tried_here.add("update_rules")  # tests/integration/rules/test_rule_options.py
+    # tests/integration/failover/test_releases.py
+    tried_here |= {"cancel_deployment", "get_failure_output"}
     tried_here.add("accept_outdated")  # tests/integration/commands/test_interfaces_errors.py
     tried_here.add("examine_host")  # tests/integration/failover/test_unfit_standby.py
     tried_here.add("scale")  # tests/integration/control/test_scale.py
@@ -325,7 +326,8 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
         "get_versions",
         "check_configuration",
         "reread_configuration",
-        "update_groups",
-        "get_update",
+        "preview_deployment",
+        "begin_deployment",
+        "get_deployment",
     }
     assert methods - tried_here == {"restart", "shutdown"} | in_tests_of_http

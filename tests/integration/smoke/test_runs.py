@@ -65,7 +65,7 @@ class PluginDriver:
 
     def instruct(self, *programs: dict[str, Any], **fields: Any) -> None:
         self.probe.send({"instructions": {"programs": [MANAGED, *programs], **fields}})
-        self.probe.do("progress")  # the plugin handles the lines in order
+        self.probe.do("failure_output")  # the plugin handles the lines in order
 
     def command(self, action: str, name: str, run_id: int, **fields: Any) -> str:
         run = {"incarnation": self.boot, "run_id": run_id, "generation": 10, **fields}

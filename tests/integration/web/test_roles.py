@@ -14,12 +14,13 @@ from tests.support.web.private import private_http_program
 
 #: Listed by hand, so that a wrong role in the command table fails this test.
 ADMIN = set("fence unfence absent restart shutdown test_hook".split())
-ADMIN |= {"apply_rules", "update_rules", "get_backup", "restore_backup"}
+ADMIN |= {"apply_rules", "get_backup", "restore_backup"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"promote", "demote", "replace_address"}
-ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}
+ADMIN |= {"check_configuration", "reread_configuration"}
+ADMIN |= {"preview_deployment", "begin_deployment", "cancel_deployment"}
 ADMIN |= {"remove_addresses", "change_log_level"}
-VIEW = {"tail_process", "read_output", "get_hooks"}
+VIEW = {"tail_process", "read_output", "get_hooks", "get_failure_output"}
 PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}
 ORDER = ["none", "watch", "view", "operate", "admin"]
 RULES = """<root><application name="radio"><program name="radio">
@@ -80,9 +81,8 @@ def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> No
             answer = call(caller, method, path)
             check_shape(document, operation, answer)
             if ORDER.index(role) >= ORDER.index(least):
-                may_refuse = method == "post" or path.endswith(
-                    "conciliate"
-                )  # one host has no conflict
+                # One host has no conflict, and a new cluster has had no deployment.
+                may_refuse = method == "post" or path.endswith(("conciliate", "deployment"))
                 allowed = (200, 202, 404, 409, 422) if may_refuse else (200, 204)
                 assert answer.status in allowed, (path, role, answer.body)
                 assert b"unknown path" not in answer.body

@@ -97,7 +97,11 @@ def test_the_report_of_an_update_does_not_contain_the_secret(servers: tuple[Host
     section = f"\n[program:added]\ncommand = {BROKEN_COMMANDS['variable']}\nstartretries = 0\n"
     host.supervisord.conf.write_text(host.supervisord.conf.read_text() + section)
     rpc = host.supervisord.rpc().supvisors
-    rpc.update_groups("alpha", rpc.reread_configuration("alpha")["digest"])
-    failure = wait_for(lambda: rpc.get_update("alpha")["problem"])
-    assert "added:added failed to start" in failure
-    assert SECRET not in str(rpc.get_update("alpha"))
+    digests = rpc.reread_configuration("alpha")["definitions"]["added"]
+    rpc.begin_deployment()
+    wait_for(lambda: rpc.get_deployment()["has_ended"])
+
+    shown = str([rpc.get_deployment(), rpc.get_status()])
+    assert "added:added failed to start" in rpc.get_deployment()["reason"]
+    assert SECRET not in shown
+    assert digests[1] not in shown

@@ -108,10 +108,10 @@ class Drill:
         assert served == {(host.name, str(RESTARTS))}, f"the responses came from {served}"
         assert _unchanged_pids(host) == pids, "an unchanged program was restarted"
         assert "Worker failed to boot" in output, f"gunicorn's output is missing in:\n{output}"
-        wait_until(lambda: "update_reverted" in self._warnings(), "a warning about the revert")
+        wait_until(lambda: "update_failed" in self._warnings(), "a warning about the revert")
         self._supvisors("status")
         self._define("gunicorn", str(RESTARTS))
-        wait_until(lambda: "update_reverted" not in self._warnings(), "the end of the warning")
+        wait_until(lambda: "update_failed" not in self._warnings(), "the end of the warning")
 
     @contextmanager
     def _row(self, title: str, port: int) -> Iterator[Traffic]:

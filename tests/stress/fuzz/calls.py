@@ -121,7 +121,7 @@ class _NoFiles:
         raise CommandRejectedError("FAILED", "no rules are accepted here")
 
     def check_sections(
-        self, step: str, hosts: object, processes: object, elsewhere: object
+        self, hosts: object, processes: object, elsewhere: object, *, is_adoption: bool
     ) -> None:
         """Return no change, because these hosts have no Supervisor files."""
 

@@ -372,7 +372,7 @@ class _RulesFile:
         return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
 
     def check_sections(
-        self, step: str, hosts: object, processes: object, elsewhere: object
+        self, hosts: object, processes: object, elsewhere: object, *, is_adoption: bool
     ) -> None:
         """Return no change, because these hosts have no Supervisor files."""
 

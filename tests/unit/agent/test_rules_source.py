@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.agent.handlers.rules_update import apply_rules, update_rules
+from supvisors.agent.handlers.rules_update import adopt_rules, apply_rules
 from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.core.view import Intent
@@ -81,8 +80,34 @@ def test_different_rules_are_no_configuration_error_while_a_host_joins(
     is_current: bool, fault: str
 ) -> None:
     view = replace(VIEW, rules=(("rack1", "a"), ("rack2", "b")), is_current=is_current)
+    view = replace(view, local="rack1")
     context = replace(context_for(view), rules_checker=source_with_file(""))
     section = Section("group:shop", "shop.conf", 1, {"failover": ("together", 2)})
     with pytest.raises(CommandRejectedError) as raised:
-        update_rules(context, "adopt", json.dumps({"rack1": json.dumps({"shop": [section]})}))
+        adopt_rules(context, {"shop": (section,)})
     assert raised.value.fault == fault
+
+
+def test_a_reversal_restores_the_rule_options_and_keeps_xml_rules_applied_meanwhile() -> None:
+    def deploy(loading: str) -> Any:
+        options = {"failover": ("together", 2), "loading": (loading, 3)}
+        files = {"rack1": {"db": (Section("program:db", "db.conf", 1, options, "db"),)}}
+        checked = source.check_sections(files, {}, set(), is_adoption=False)
+        assert checked is not None
+        source.set_stored(replace(checked.record, timestamp=source.stored.timestamp + 1))
+        return checked
+
+    source = source_with_file("")
+    deploy("10")
+    replaced = deploy("20")
+    replacing = deploy("30")
+    applied = source.check(rules_text("<loading>5</loading>"), "new.xml", {}).record
+
+    restored = source.restore(applied, [replacing.previous_sections, replaced.previous_sections])
+
+    assert restored is not None
+    rules = source.parse(restored)
+    assert rules is not None
+    assert rules.digest == restored.digest
+    assert rules.process("db", "db").expected_loading == 10
+    assert rules.process("web", "web_2").expected_loading == 5

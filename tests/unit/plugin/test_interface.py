@@ -332,7 +332,7 @@ def test_role_change_may_take_as_long_as_the_agent_waits_for_it(name: str) -> No
 
 #: The read-only methods, which a server without a password allows.
 INFORMS = {name for name in METHODS if name.startswith(("get_", "plan_", "preview_", "why"))}
-INFORMS -= {"get_hooks", "get_update", "get_backup"}
+INFORMS -= {"get_hooks", "get_failure_output", "get_backup", "preview_deployment"}
 
 
 @pytest.mark.parametrize("name", METHODS)

@@ -42,20 +42,6 @@ def test_reads_the_instructions_that_the_agent_has_saved(tmp_path: Path, logger:
     assert logger.getvalue() == b""
 
 
-def test_unfinished_groups_are_written_again_after_a_failure(tmp_path: Path, logger: Any) -> None:
-    files = files_in(tmp_path / "state", logger)
-    files.unfinished_groups = frozenset({"shop"})
-    files.save_unfinished_groups()
-    files.close(frozenset(), ())
-    assert files.problem
-
-    (tmp_path / "state").mkdir()
-    files.close(frozenset(), ())
-    successor = files_in(tmp_path / "state", logger)
-    successor.load_unfinished_groups()
-    assert successor.unfinished_groups == {"shop"}
-
-
 DAMAGED: dict[str, Any] = {
     "empty": b"",
     "cut": b'{"v": 1, "records": [{"kind": "proc',

@@ -26,6 +26,7 @@ from supvisors.agent.handlers.context import (
     Immediate,
     Parallel,
     Strategies,
+    Survey,
     Verified,
 )
 from supvisors.api.table import API_VERSION, SPECS, XMLRPC_TYPES
@@ -42,6 +43,7 @@ __all__ = [
     "Immediate",
     "Parallel",
     "Strategies",
+    "Survey",
     "Verified",
     "perform",
 ]
@@ -52,7 +54,7 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
 
     Returns:
         A JSON-serializable result, or an `Immediate`, `Deferred`, `Verified`, `Parallel`,
-        `Computation`, `FromDisk` or `ForHttpServer` that describes how to obtain it.
+        `Survey`, `Computation`, `FromDisk` or `ForHttpServer` that describes how to obtain it.
 
     Raises:
         CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.

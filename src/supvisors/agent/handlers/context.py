@@ -33,6 +33,7 @@ from supvisors.domain.model import (
     StartingStrategy,
 )
 from supvisors.domain.runs import ProgramKind
+from supvisors.domain.sections import GroupSections
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
 
@@ -95,6 +96,8 @@ class CheckedRules:
         replaces: the timestamp of the stored rules of which `record` keeps a part.
         kinds: for an update, the future processes of the groups whose rules change, by namespec.
         deleted: for an update, the groups that the directors' files no longer define.
+        changed_groups: for an update, the groups whose rule options change.
+        previous_sections: for an update, an entry of `Deployment.previous_rules`.
     """
 
     record: RulesRecord
@@ -105,6 +108,8 @@ class CheckedRules:
     replaces: int | None = None
     kinds: Mapping[str, ProgramKind] | None = None
     deleted: frozenset[str] = frozenset()
+    changed_groups: tuple[str, ...] = ()
+    previous_sections: str = ""
 
 
 class RulesChecker(Protocol):
@@ -117,9 +122,14 @@ class RulesChecker(Protocol):
         """Validate this host's rules files, which must not be older than the active rules."""
 
     def check_sections(
-        self, step: str, hosts: Mapping[str, str], processes: ProcessNames, elsewhere: Set[str]
+        self,
+        hosts: Mapping[str, GroupSections],
+        processes: ProcessNames,
+        elsewhere: Set[str],
+        *,
+        is_adoption: bool,
     ) -> CheckedRules | None:
-        """Validate the rules after a step of `update_rules`; return None if nothing changes."""
+        """Validate the rules with the hosts' rule options; return None if nothing changes."""
 
     def source_of(self, application: str) -> str:
         """Return the file and line of an application's rules, or '' if it has none."""
@@ -246,6 +256,20 @@ class Parallel(Generic[_Result_co]):
 
     parts: Mapping[str, _MakeInput]
     make_result: Callable[[Mapping[str, CommandRejectedError]], _Result_co]
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """Returned by a command handler to query several hosts, and then continue with the results.
+
+    Attributes:
+        queries: by host.
+        proceed: receives the current context, and the results and the error messages by host. It
+            returns what a handler may return, or raises `CommandRejectedError`.
+    """
+
+    queries: Mapping[str, Callable[[RequestId], RemoteQuery]]
+    proceed: Callable[[CommandContext, Mapping[str, str], Mapping[str, str]], object]
 
 
 @dataclass(frozen=True, slots=True)

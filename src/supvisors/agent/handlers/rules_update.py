@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
-
-import msgspec
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import (
@@ -17,6 +15,7 @@ from supvisors.agent.handlers.context import (
     Deferred,
     FromDisk,
 )
+from supvisors.agent.handlers.remote import checked as checked_json
 from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
@@ -24,12 +23,12 @@ from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
 from supvisors.domain.model import Distribution, ProcessStatus
+from supvisors.domain.sections import GroupSections, Section
 from supvisors.rules.summary import describe_moves
 
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
 NAMES_MAX: Final = 10
-_STEPS: Final = ("preview", "apply", "resume", "revert", "adopt")
 
 
 def apply_rules(
@@ -50,27 +49,37 @@ def apply_rules(
     return FromDisk(apply_local_file)
 
 
-def update_rules(context: CommandContext, step: str, text: str) -> RulesBody | Deferred[RulesBody]:
-    """Store the rule options of the directors' Supervisor files, beside the rules from XML."""
+def check_sections(context: CommandContext, texts: Mapping[str, str]) -> CheckedRules | None:
+    """Validate the rule options in the directors' files; return None if the rules stay the same.
+
+    Args:
+        texts: by host, the `rules` of its `RereadBody`.
+    """
+    hosts = {
+        host: checked_json(host, dict[str, tuple[Section, ...]], text)
+        for host, text in texts.items()
+    }
+    return _check_sections(context, hosts, is_adoption=False)
+
+
+def adopt_rules(context: CommandContext, groups: GroupSections) -> Deferred[bool] | None:
+    """Store the rule options of this host's groups that have none yet; return None if all have."""
+    checked = _check_sections(context, {context.view.local: groups}, is_adoption=True)
+    return Deferred(_master_request(context, checked)) if checked is not None else None
+
+
+def _check_sections(
+    context: CommandContext, hosts: Mapping[str, GroupSections], *, is_adoption: bool
+) -> CheckedRules | None:
     assert context.rules_checker is not None, "every agent has one"
-    if step not in _STEPS:
-        problem = f"unknown step '{step[:80]}'. Hint: use one of {', '.join(_STEPS)}"
-        raise CommandRejectedError("BAD_ARGUMENTS", problem)
+    elsewhere = {each.info.namespec for each in context.view.infos if each.address not in hosts}
+    checked = context.rules_checker.check_sections(
+        hosts, _processes(context), elsewhere, is_adoption=is_adoption
+    )
+    if checked is None or checked.replaces:
+        return checked
 
-    try:
-        hosts = msgspec.json.decode(text, type=dict[str, str])
-        elsewhere = {each.info.namespec for each in context.view.infos if each.address not in hosts}
-        checked = context.rules_checker.check_sections(step, hosts, _processes(context), elsewhere)
-    except (msgspec.DecodeError, ValueError) as error:
-        problem = f"invalid text ({error}). Hint: use 'supvisors cluster update'"
-        raise CommandRejectedError("BAD_ARGUMENTS", problem) from error
-
-    if checked is None:
-        return RulesBody(
-            source="", digest="", previous_digest="", changes=[], moves=[], warnings=[], hosts={}
-        )
-
-    if not checked.replaces and len({digest for _, digest in context.view.rules}) > 1:
+    if len({digest for _, digest in context.view.rules}) > 1:
         if not context.view.is_current:  # the other hosts may be using stored rules
             problem = "this host has not received the rules from a master yet. Hint: try again"
             raise CommandRejectedError("FAILED", problem)
@@ -79,17 +88,34 @@ def update_rules(context: CommandContext, step: str, text: str) -> RulesBody | D
             "the rules were not changed, because the hosts use different rules files, of which the "
             "cluster can store only one. Hint: run 'supvisors rules apply FILE' first",
         )
-    return _apply(context, checked, "Supervisor's configuration", step == "preview")
+    return checked
+
+
+def describe_rules(context: CommandContext, checked: CheckedRules) -> list[str]:
+    """Return the lines of a deployment's preview that describe the new rules."""
+    body = _body(context, checked, "")
+    if not body["changes"]:
+        return []
+    return [*body["changes"], *body["moves"], *(f"warning: {each}" for each in body["warnings"])]
 
 
 def _apply(
     context: CommandContext, checked: CheckedRules, source: str, dry_run: bool
 ) -> RulesBody | Deferred[RulesBody]:
+    body = _body(context, checked, source)
+    if dry_run:
+        return body
+    return Deferred(
+        _master_request(context, checked), lambda _: {**body, "hosts": _hosts(context, checked)}
+    )
+
+
+def _body(context: CommandContext, checked: CheckedRules, source: str) -> RulesBody:
     kinds = {each.info.namespec: each.info.kind for each in context.view.infos}
     if checked.kinds is not None:
         kinds = dict(checked.kinds)
 
-    body = RulesBody(
+    return RulesBody(
         source=source,
         digest=checked.record.digest,
         previous_digest=checked.previous_digest,
@@ -97,12 +123,6 @@ def _apply(
         moves=describe_moves(checked.rules, kinds),
         warnings=[*checked.warnings, *_effects(context, checked.rules, kinds, checked.deleted)],
         hosts={},
-    )
-
-    if dry_run:
-        return body
-    return Deferred(
-        _master_request(context, checked), lambda _: {**body, "hosts": _hosts(context, checked)}
     )
 
 

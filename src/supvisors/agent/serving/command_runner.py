@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, Protocol
@@ -30,6 +30,8 @@ MASTER_WAIT_S: Final = 30.0
 MASTER_SHORT_WAIT_S: Final = 7.0
 MASTER_POLL_S: Final = 0.2
 VERIFY_POLL_S: Final = 0.2
+#: A `Survey` queries this many hosts at a time.
+SURVEY_CALLS_MAX: Final = 16
 
 
 class Reply(Protocol):
@@ -137,14 +139,19 @@ class CommandRunner:
                 self.defer(call, result)
             case handlers.Parallel():
                 self._defer_all(call, result)
+            case handlers.Survey():
+                self._start_task(self._survey(call, result))
             case handlers.Computation() | handlers.FromDisk():
-                task = asyncio.create_task(self._await_result(call, result))
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
+                self._start_task(self._await_result(call, result))
             case handlers.ForHttpServer():
                 self._call_http_server(call.method, result.params, call.reply)
             case _:
                 call.reply(result=result)
+
+    def _start_task(self, work: Coroutine[None, None, None]) -> None:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     def _repeat(
         self, call: Invocation, received_s: float, received_ns: int, give_up: Callable[[], None]
@@ -199,6 +206,39 @@ class CommandRunner:
         for name, make_input in command.parts.items():
             part = Invocation(f"{call.request} {name}", call.method, (), partial(collect, name))
             self.defer(part, handlers.Deferred(make_input))
+
+    async def _survey(self, call: Invocation, survey: handlers.Survey) -> None:
+        """Query the hosts, a few at a time, and then let the handler continue."""
+        slots = asyncio.Semaphore(SURVEY_CALLS_MAX)
+        results: dict[str, str] = {}
+        errors: dict[str, str] = {}
+
+        async def query(host: str) -> None:
+            has_responded = asyncio.Event()
+
+            def collect(*, result: object = None, fault: str = "", text: str = "") -> None:
+                if fault:
+                    errors[host] = text
+                else:
+                    results[host] = str(result)
+                has_responded.set()
+
+            async with slots:
+                if all(each.address_name != host for each in self._context().addresses):
+                    errors[host] = f"{host} has been removed from the cluster"
+                    return
+                part = Invocation(f"{call.request} {host}", call.method, (), collect)
+                self.defer(part, handlers.Deferred(survey.queries[host], str))
+                await has_responded.wait()
+
+        await asyncio.gather(*map(query, survey.queries))
+
+        context = replace(self._context(), console=call.console, role=call.role)
+        in_order = {host: results[host] for host in survey.queries if host in results}
+        try:
+            self._dispatch(call, survey.proceed(context, in_order, dict(sorted(errors.items()))))
+        except handlers.CommandRejectedError as error:
+            call.fail(error)
 
     def complete(self, outcome: CompleteRequest) -> None:
         """Send the reply to a waiting caller, now that the core has finished its command."""

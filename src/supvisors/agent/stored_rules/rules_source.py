@@ -150,6 +150,23 @@ class RulesSource:
             return rules
         return _LimitedRules(rules, self._file_rules)
 
+    def restore(self, record: RulesRecord, previous: Sequence[str]) -> RulesRecord | None:
+        """Return stored rules with the sections from before a deployment, or None if invalid.
+
+        Args:
+            previous: see `Deployment.previous_rules`.
+        """
+        sections = _sections_of(record)
+        try:
+            for text in previous:
+                sections = sections.with_groups(StoredSections.decode(text).groups)
+        except ValueError:
+            return None
+
+        restored = replace(record, sections=sections.encode())
+        rules = self.parse(restored)
+        return replace(restored, digest=rules.digest) if rules is not None else None
+
     def stored_text(self) -> bytes | None:
         """Return the text of the stored rules, or None if there are none."""
         return text_of(self.stored) if self.stored.timestamp else None
@@ -168,30 +185,34 @@ class RulesSource:
         return self._check({file: text}, self.sections, processes)
 
     def check_sections(
-        self, step: str, hosts: Mapping[str, str], processes: ProcessNames, elsewhere: Set[str]
+        self,
+        hosts: Mapping[str, GroupSections],
+        processes: ProcessNames,
+        elsewhere: Set[str],
+        *,
+        is_adoption: bool,
     ) -> CheckedRules | None:
-        """Validate the rules after a step of `update_rules`; return None if nothing changes.
+        """Validate the rules with the hosts' rule options; return None if nothing changes.
 
         Args:
             elsewhere: the namespecs of the processes on the hosts that are not in `hosts`.
+            is_adoption: only the groups that have never had rules are added.
         """
-        written = {
-            host: msgspec.json.decode(text, type=GroupSections)
-            for host, text in hosts.items()
-            if self.is_director(host)
-        }
+        written = {host: groups for host, groups in hosts.items() if self.is_director(host)}
         known = {*elsewhere, *processes, *self._active().applications}
-        if step == "adopt":
-            written = sections_to_adopt(written, known)
-        elif step != "revert":
+        if is_adoption:
+            sections = self.sections.with_new_groups(sections_to_adopt(written, known))
+        else:
             reject_unknown_entries(written, known)
-
-        directors = filter(self.is_director, (each.name for each in self._settings().addresses))
-        sections = self.sections.after(step, written, has_all_directors={*directors} <= {*written})
+            directors = filter(self.is_director, (each.name for each in self._settings().addresses))
+            has_all_directors = {*directors} <= {*written}
+            sections = self.sections.with_files(written, has_all_directors=has_all_directors)
         if sections == self.sections:
             return None
 
-        changed = {n: s[0].kinds for n, s in self.sections.differing(sections.groups).items() if s}
+        differing = self.sections.differing(sections.groups)
+        previous = {name: self.sections.groups.get(name, ()) for name in differing}
+        changed = {name: each[0].kinds for name, each in differing.items() if each}
         active = self._active()
         files = {active.file: active.text} if active.text else NO_XML
         checked = self._check(files, sections, {**processes, **{n: [*changed[n]] for n in changed}})
@@ -201,6 +222,8 @@ class RulesSource:
             record=replace(checked.record, applied_ns=self.stored.applied_ns),
             kinds={f"{g}:{name}": kind for g in changed for name, kind in changed[g].items()},
             deleted=frozenset(sections.groups).difference(*written.values()),
+            changed_groups=tuple(sorted(differing)),
+            previous_sections=StoredSections(previous).encode(),
         )
 
     def describe_starts(

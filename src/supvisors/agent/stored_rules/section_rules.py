@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import base64
 import itertools
-import json
 import time
 import zlib
 from collections.abc import Callable, Iterator, Mapping, Set
@@ -18,9 +17,8 @@ from typing import Final
 import msgspec
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.serving.command_runner import Reply
 from supvisors.agent.supervisord.tap_frames import WarningsFrame
-from supvisors.api.roles import Role
 from supvisors.config import ConfigProblem
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.sections import GroupSections, Section, shared_values, written_values
@@ -42,13 +40,11 @@ class StoredSections(msgspec.Struct, frozen=True):
 
     Attributes:
         groups: a group whose rules were removed remains here, without sections.
-        previous: for the groups that the last `cluster update` has changed, the earlier sections.
         retired: the sections of removed programs that do not start with their application. A host
             that still has such a program would otherwise run it as a service.
     """
 
     groups: GroupSections = {}
-    previous: GroupSections = {}
     retired: GroupSections = {}
 
     @property
@@ -78,26 +74,26 @@ class StoredSections(msgspec.Struct, frozen=True):
             if written_values(sections) != written_values(self.groups.get(name, ()))
         }
 
-    def after(
-        self, step: str, hosts: Mapping[str, GroupSections], *, has_all_directors: bool
+    def with_files(
+        self, hosts: Mapping[str, GroupSections], *, has_all_directors: bool
     ) -> StoredSections:
-        """Return the content after a step of `update_rules`, given the files of some directors.
+        """Return the content after a deployment, given the files of some directors.
 
         Raises:
             CommandRejectedError: the directors disagree.
         """
-        if step == "revert":
-            return StoredSections(
-                {**self.groups, **self.previous}, {}, self._retired(self.previous)
-            )
         written = _agreed(hosts, self.groups)
-        if step == "adopt":
-            return StoredSections({**written, **self.groups}, self.previous, self.retired)
         undefined = dict.fromkeys(self.groups if has_all_directors else (), ())
         changed = self.differing({**undefined, **written})
-        previous = {name: self.groups.get(name, ()) for name in changed}
-        previous.update(self.previous if step == "resume" else {})
-        return StoredSections({**self.groups, **changed}, previous, self._retired(written))
+        return StoredSections({**self.groups, **changed}, self._retired(written))
+
+    def with_new_groups(self, hosts: Mapping[str, GroupSections]) -> StoredSections:
+        """Return the content with those of the hosts' groups that have never had rules."""
+        return StoredSections({**_agreed(hosts, self.groups), **self.groups}, self.retired)
+
+    def with_groups(self, groups: GroupSections) -> StoredSections:
+        """Return the content after a reversal has restored the sections of some groups."""
+        return StoredSections({**self.groups, **groups}, self._retired(groups))
 
     def _retired(self, groups: GroupSections) -> GroupSections:
         """Return `retired` for the time when these groups have the given sections."""
@@ -187,18 +183,17 @@ class SectionWatch:
     """Compares this host's sections with the stored ones, and submits those of new groups.
 
     Args:
-        run: runs a command on this agent.
+        store: asks the master to store the sections of new groups, and passes on its reply.
         exists: returns whether the cluster has a process or an application with a name.
     """
 
     def __init__(
-        self, host: str, run: Callable[[Invocation], None], exists: Callable[[str], bool]
+        self, store: Callable[[GroupSections, Reply], None], exists: Callable[[str], bool]
     ) -> None:
         self._exists = exists
         #: The plugin's last report, and the warnings that depend only on it.
         self._local: tuple[WarningsFrame | None, list[Notice]] = None, []
-        self._host = host
-        self._run = run
+        self._store = store
         self._is_waiting = False
         self._new: list[str] = []
         #: By group, when its last adoption ended on `time.monotonic`, and its validation error.
@@ -223,8 +218,7 @@ class SectionWatch:
             self._attempts[name] = time.monotonic(), text if fault == "INCORRECT_PARAMETERS" else ""
             asyncio.get_running_loop().call_soon(self._submit, groups)
 
-        text = json.dumps({self._host: json.dumps({name: sections})})
-        self._run(Invocation("adoption", "update_rules", ("adopt", text), record, role=Role.ADMIN))
+        self._store({name: sections}, record)
 
     def warnings(
         self, report: WarningsFrame, stored: StoredSections, *, is_director: bool

@@ -38,8 +38,8 @@ class LocalActions:
     Args:
         handle_input: passes a result to the core.
         measure: returns statistics as JSON; raises `StartupError` if none are available.
-        maintenance: performs a `MaintenanceAction`, given its argument and a function that sends an
-            action to supervisord.
+        maintenance: performs a `MaintenanceAction`, given a function that sends an action to
+            supervisord.
         check_director: checks that this host could be a director of the given number of hosts, and
             returns its public key; raises `StartupError` if it could not.
         renew_guards: passes a renewal of the permit to the fence guards.
@@ -50,9 +50,7 @@ class LocalActions:
         supervisord: Supervisord,
         handle_input: Callable[[Input], None],
         measure: Callable[[str], Awaitable[str]],
-        maintenance: Callable[
-            [str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]
-        ],
+        maintenance: Callable[[str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]],
         check_director: Callable[[int], Awaitable[str]],
         renew_guards: Callable[[float], None],
         log: Log,
@@ -85,16 +83,12 @@ class LocalActions:
             self._renew_guards(float(call.argument))
         arguments = _arguments(call)
 
-        def do(name: str, **more: object) -> Awaitable[DoneFrame]:
-            return self._supervisord.do(name, **arguments, **more)
+        def do(name: str) -> Awaitable[DoneFrame]:
+            return self._supervisord.do(name, **arguments)
 
         is_maintenance = call.action in get_args(MaintenanceAction)
         try:
-            done = await (
-                self._maintenance(call.action, call.argument, do)
-                if is_maintenance
-                else do(call.action)
-            )
+            done = await (self._maintenance(call.action, do) if is_maintenance else do(call.action))
         except TapError as error:
             text = f"the command may or may not have been executed: {error}"
             self._handle_input(LocalResult(call.call_id, "FAILED", text, is_outcome_unknown=True))
@@ -136,7 +130,7 @@ def _arguments(call: RunLocal) -> dict[str, object]:
         arguments["extra_args"] = call.argument
     elif call.action == "renew":
         arguments["since_s"] = float(call.argument)
-    elif call.action in ("tail", "signal"):
+    elif call.action in ("tail", "signal", "deploy"):
         arguments["argument"] = call.argument
     return arguments
 

@@ -1,4 +1,4 @@
-"""The maintenance actions on this host: check and update its configuration, report versions.
+"""The maintenance actions on this host: check and reread its configuration, report versions.
 
 A configuration check runs in a subprocess, one at a time, and is killed if the agent exits. The
 values of the options in `[supvisors]` are never sent to other hosts.
@@ -42,9 +42,9 @@ DescribeStarts = Callable[[GroupSections, StartModes, set[str]], list[str]]
 
 
 class HostMaintenance:
-    """Checks, rereads and updates this host's configuration, and reports its software versions.
+    """Checks and rereads this host's configuration, and reports its software versions.
 
-    The actions are `reread`, `update`, `progress`, `versions` and `check`.
+    The actions are `reread`, `failure_output`, `versions` and `check`.
 
     Args:
         hello: the first frame from supervisord, with the options that this agent uses.
@@ -59,7 +59,7 @@ class HostMaintenance:
         self._hello = hello
         self._check: asyncio.Task[DoneFrame] | None = None
 
-    async def perform(self, action: str, argument: str, do: CallPlugin) -> DoneFrame:
+    async def perform(self, action: str, do: CallPlugin) -> DoneFrame:
         """Perform a maintenance action, such as `reread`, and return its JSON result or fault."""
         if action == "versions":
             return _result(versions(self._hello, *_installed()))
@@ -70,16 +70,21 @@ class HostMaintenance:
                 )
             return await self._check
 
-        digest, _, step = argument.partition(" ")
-        done = await (do(action, digest=digest, step=step) if action == "update" else do(action))
+        done = await do(action)
         if done.fault or action != "reread":
             return done
 
         read = json.loads(done.result)
+        if "definitions" not in read:
+            return _failed(
+                f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}, which "
+                "cannot take part in an update. Hint: drain the host and restart its supervisord, "
+                "or run 'supervisorctl update' there"
+            )
+
         written = msgspec.json.decode(read["rules"], type=GroupSections)
-        unread = msgspec.convert(read.get("unread", ()), list[UnreadOption])
-        # The plugin of 3.0.0b1 reads only the checks of groups with `failover`.
-        checks = msgspec.convert(read.get("checks", written), GroupSections)
+        unread = msgspec.convert(read["unread"], list[UnreadOption])
+        checks = msgspec.convert(read["checks"], GroupSections)
         problems = [*check_errors(chain(*checks.values())), *ignored_options(unread, written)]
         if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
@@ -102,13 +107,13 @@ class HostMaintenance:
                 f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
 
-        # These may belong to another plugin. The plugin of 3.0.0b1 reports nothing more.
-        for option, header in read.get("option_names", {}).items():
+        # These may belong to another plugin.
+        for option, header in read["option_names"].items():
             if intended := similar_option(option):
                 hint = f"if you meant {intended}, correct the spelling"
                 notes.append(f"warning: [{header}] {option} is unknown and ignored. Hint: {hint}")
 
-        modes = msgspec.convert(read.get("start_modes", {}), StartModes)
+        modes = msgspec.convert(read["start_modes"], StartModes)
         notes += self._describe_starts(written, modes, {*read["added"], *read["changed"]})
 
         rules = "" if self._is_member else read["rules"]  # they would be ignored

@@ -11,7 +11,7 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.command_table import top_level
-from supvisors.cli.commands import backup, directors, fleet, roster
+from supvisors.cli.commands import backup, directors, fleet, roster, update
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
@@ -31,7 +31,7 @@ for _subcommand in (
     roster.leave,
     directors.promote,
     directors.demote,
-    fleet.update,
+    update.update,
     fleet.versions,
     fleet.check,
     backup.backup,

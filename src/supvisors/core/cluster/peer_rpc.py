@@ -41,7 +41,9 @@ REMEMBERED_MAX: Final = 1000
 #: The number of sent heartbeats whose times are remembered.
 HEARTBEATS_MAX: Final = 64
 #: Calls that are harmless to repeat. They are frequent, so they are neither logged nor remembered.
-READS: Final = frozenset({"tail", "statistics", "progress", "versions", "confirm", "renew"})
+READS: Final = frozenset(
+    {"tail", "statistics", "failure_output", "versions", "confirm", "renew", "deploy"}
+)
 #: The maximum characters of a result per message, and in total. A character may take six bytes, and
 #: a message has at most 65,536.
 PART_LENGTH: Final = 10_000

@@ -61,6 +61,7 @@ class Standbys:
         number: int,
         changes: Mapping[str, Sequence[tuple[str, str, str]]],
         examined: Collection[str],
+        interrupted: Mapping[str, Mapping[str, str]] | None = None,
     ) -> None:
         """Mark the hosts that a successful deployment has left behind, and clear the others.
 
@@ -68,6 +69,8 @@ class Standbys:
             changes: for each host that has loaded the release, the name, the old digest and the new
                 digest of each changed group. The digest of an absent group is ''.
             examined: the hosts whose files were read, and had nothing to change.
+            interrupted: by group, the old digest of each host that was lost midway. Such a host may
+                have reported the new one, and have reverted since.
         """
         reached = {*changes, *examined}
         by_group: defaultdict[str, dict[str, _Change]] = defaultdict(dict)
@@ -88,7 +91,9 @@ class Standbys:
                 released=_sample(change.new for change in by_host.values()),
             )
             if template.released:
-                self._record_release(template, by_host, reached)
+                holders = self._other_holders(group, by_host)
+                holders.update((interrupted or {}).get(group, {}))
+                self._record_release(template, by_host, holders, reached)
             else:
                 self._record_removal(template, by_host, reached, added)
 
@@ -108,8 +113,11 @@ class Standbys:
             digests: by group, that of the failed release. A group that it removed is ignored.
         """
         for group, digest in sorted(digests.items()):
-            if digest:
-                self._write(ReleaseMark(group, host, number, MarkReason.REVERTED, digest))
+            mark = ReleaseMark(group, host, number, MarkReason.REVERTED, digest)
+            known = self._table.get(mark.key)
+            is_known = isinstance(known, ReleaseMark) and known.number == number
+            if digest and not is_known:
+                self._write(mark)
 
     def accept(self, host: str, group: str = "") -> bool:
         """Accept a host's definition of one group or of all; return whether any was outdated."""
@@ -166,7 +174,11 @@ class Standbys:
     # --- one group of a deployment ---------------------------------------------------------
 
     def _record_release(
-        self, template: ReleaseMark, changes: Mapping[str, _Change], reached: Collection[str]
+        self,
+        template: ReleaseMark,
+        changes: Mapping[str, _Change],
+        holders: Mapping[str, str],
+        reached: Collection[str],
     ) -> None:
         """Update the marks for a group that some hosts have added or changed."""
         group = template.group
@@ -179,7 +191,7 @@ class Standbys:
             if change.old and change.new and not self._is_catch_up(group, host, change)
         }
 
-        for host, digest in self._other_holders(group, changes).items():
+        for host, digest in holders.items():
             mark = self._missed_mark(group, host, digest)
 
             # It has the release. That includes a canary that was taken back.

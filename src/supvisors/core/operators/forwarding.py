@@ -30,7 +30,7 @@ from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.messages import Call, CallResult, Request
 from supvisors.core.protocol.outputs import CompleteRequest, RunLocal
-from supvisors.core.protocol.records import CauseKind, DesiredState, RulesRecord
+from supvisors.core.protocol.records import CauseKind, Deployment, DesiredState, RulesRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState, ExtraArgs
@@ -42,7 +42,8 @@ CONFIRM_RULES_S: Final = 5.0
 _REPEATABLE: Final = frozenset(CauseKind)
 
 _Done = Callable[[CallResult], None]
-_Written = Sequence[DesiredState | RulesRecord]
+#: The records that the master has written for a request.
+Written = Sequence[DesiredState | RulesRecord | Deployment]
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,7 @@ class _Uncommitted:
         is_large: its records are only in the table, so a change of master can discard them.
     """
 
-    records: _Written
+    records: Written
     done: _Done
     deadline_s: float
     is_large: bool
@@ -86,7 +87,7 @@ class RequestForwarder:
         requests: Requests,
         waiting: WaitingRequests,
         rules: ActiveRules,
-        execute: Callable[[Request], _Written],
+        execute: Callable[[Request], Written],
     ) -> None:
         self._clock = shared.clock
         self._addresses = shared.addresses
@@ -134,11 +135,21 @@ class RequestForwarder:
         self._roles.respond()
         self._waiting.respond()
 
-    def _is_stored(self, record: DesiredState | RulesRecord) -> bool:
+    def _is_stored(self, record: DesiredState | RulesRecord | Deployment) -> bool:
         if isinstance(record, DesiredState):
             return self._desired.is_stored(record)
+
         # A master that has stepped down keeps its last batch, although that may be discarded.
-        return self._table.is_writable and self._rules.stored.timestamp >= record.timestamp
+        if not self._table.is_writable:
+            return False
+
+        if isinstance(record, RulesRecord):
+            return self._rules.stored.timestamp >= record.timestamp
+
+        stored = self._table.stored.get(record.key)
+        if not isinstance(stored, Deployment) or stored.timestamp != record.timestamp:
+            return False
+        return stored.is_cancelled or not record.is_cancelled
 
     def _why_uncommitted(self, *, is_large: bool) -> str:
         if is_large:
@@ -375,7 +386,7 @@ class RequestForwarder:
         """Execute a request, and respond once its records are committed.
 
         The result is the timestamp of the records. For `start_any_process`, a space and the
-        namespec of the chosen process follow.
+        namespec of the chosen process follow, and for a deployment a space and its number.
         """
         try:
             records = self._execute(request)
@@ -385,14 +396,17 @@ class RequestForwarder:
             return
 
         def committed(response: CallResult) -> None:
-            if request.action == "start_any_process" and not response.fault:
+            has_name = request.action == "start_any_process" or any(
+                isinstance(each, Deployment) for each in records
+            )
+            if has_name and not response.fault:
                 _, chosen, _ = records[0].key
                 response = replace(response, result=f"{response.result} {chosen}")
             done(response)
 
         self._await_commit(records, committed, is_large=request.is_large)
 
-    def _await_commit(self, records: _Written, done: _Done, *, is_large: bool = False) -> None:
+    def _await_commit(self, records: Written, done: _Done, *, is_large: bool = False) -> None:
         # The response must arrive before the caller gives up.
         self._uncommitted.append(
             _Uncommitted(records, done, self._clock.now + TIMEOUT_S / 2, is_large)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from supvisors.core import rejections
@@ -19,10 +20,11 @@ from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.deployment.deployments import Deployments
 from supvisors.core.deployment.standbys import Standbys
 from supvisors.core.explain.views import Views
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
-from supvisors.core.operators.forwarding import RequestForwarder
+from supvisors.core.operators.forwarding import RequestForwarder, Written
 from supvisors.core.operators.removal import HostRemovals
 from supvisors.core.operators.requests import (
     MASTERLESS,
@@ -52,6 +54,7 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler.model import Application, Cluster
+from supvisors.core.rulebook import RulesRestorer
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
@@ -107,6 +110,7 @@ class Orchestrator:
         rules: ActiveRules,
         probe_secret: str,
         why_not_hosts: Callable[[int], str],
+        restore_rules: RulesRestorer,
     ) -> None:
         self._why_not_hosts = why_not_hosts
         self._shared = shared
@@ -146,6 +150,16 @@ class Orchestrator:
         )
 
         self.standbys = Standbys(shared, self._table, self.desired, self.slots)
+        self.deployments = Deployments(
+            shared,
+            coordinator,
+            desired=self.desired,
+            rules=rules,
+            hosts=self._hosts,
+            control_loop=self.control_loop,
+            restore_rules=restore_rules,
+            standbys=self.standbys,
+        )
 
         self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
         self.backups = Backups(
@@ -185,7 +199,7 @@ class Orchestrator:
         """The monotonic time at which `advance` must next be called, or None if never."""
         if self.has_work:
             return self._shared.clock.now
-        dues_s = (self.control_loop.due_s, self._sender.due_s)
+        dues_s = (self.control_loop.due_s, self._sender.due_s, self.deployments.due_s)
         return min((at_s for at_s in dues_s if at_s is not None), default=None)
 
     @property
@@ -256,13 +270,13 @@ class Orchestrator:
             self.control_loop.application(name, sorted(keys[name]), extra) for name in sorted(keys)
         ]
 
-    def _execute(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
+    def _execute(self, request: Request) -> Written:
         """Carry out a request as the master, and return the records that it has written."""
         self._reconcile()
         self._check_can_execute(request)
         self._check_rules_allow(request)
 
-        if request.is_large:
+        if request.is_large or request.action == "cancel_deployment":
             return self._store_document(request)
 
         records = []
@@ -297,8 +311,8 @@ class Orchestrator:
             self.desired.write(records)
         return records
 
-    def _store_document(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
-        """Write the rules or the backup that a request carries to the table."""
+    def _store_document(self, request: Request) -> Written:
+        """Write the rules, the backup or the deployment of a request to the table."""
         if not self._table.is_writable:
             raise MasterNotReadyError
 
@@ -310,8 +324,17 @@ class Orchestrator:
                 request.backup, is_hosts_only=request.argument == HOSTS_ONLY
             )
 
+        if request.action == "begin_deployment":
+            return self.deployments.begin(request, partial(self._store_rules, request))
+        if request.action == "cancel_deployment":
+            return self.deployments.cancel(request)
+        return self._store_rules(request)
+
+    def _store_rules(self, request: Request) -> list[RulesRecord]:
         rules = request.rules
-        assert rules is not None, "a large request has rules or a backup"
+        if rules is None:
+            return []
+
         latest = self._table.get(rules.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
         if request.replaces not in (None, previous):
@@ -506,6 +529,8 @@ class Orchestrator:
                 self.control_loop.mark(key)
         elif kind == "application" and not self.control_loop.may_act:
             self.control_loop.mark_application(name)
+        elif kind in ("deployment", "step"):
+            self.deployments.follow_table(key)
         elif kind == "host" and self._hosts.has_other_stored_labels(key[2]):
             self._coordinator.changed |= self._shared.addresses.set_of([key[2]])
 
@@ -608,6 +633,7 @@ class Orchestrator:
         if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
             self._scheduler.advance()
         self._sender.send()
+        self.deployments.advance(may_act=acts and self.ending is None, is_tick=is_tick)
 
         self.views.advance(is_current=self._has_current_table(), is_tick=is_tick)
         return self._next_state(state) if leads else None

@@ -611,8 +611,8 @@ class RemoteQuery:
         address: the target host. The caller has checked that it is in the address list.
         namespec: the process, if the action concerns one.
         argument: for `tail`, a channel and a number of bytes, optionally followed by an offset and
-            a file ID. For `statistics`, `host` or `processes`. For `update`, the digest that
-            `reread` returned. For `log_level` and `signal`, the name of the level or signal.
+            a file ID. For `statistics`, `host` or `processes`. For `log_level` and `signal`, the
+            name of the level or signal.
     """
 
     request: RequestId

@@ -19,8 +19,10 @@ from supvisors.core.protocol.limits import (
 from supvisors.core.protocol.records import (
     Assignment,
     Cause,
+    Deployment,
     DesiredState,
     DirectorRecord,
+    HostStep,
     Machine,
     RulesRecord,
     TableRecord,
@@ -459,6 +461,8 @@ ActionWithoutName = Literal[
     "shutdown",
     "apply_rules",
     "restore",
+    "begin_deployment",
+    "cancel_deployment",
 ]
 ActionWithOneName = Literal[
     "start_application",
@@ -524,7 +528,7 @@ class Request:
         entry: for `add_address`, the new host's endpoint and key.
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
         operator: the name that the operator gave, if any.
-        rules: for `apply_rules`, the new rules without their timestamp.
+        rules: for `apply_rules` and `begin_deployment`, the new rules without their timestamp.
         replaces: the timestamp of the stored rules on which they are based, or None for any.
         backup: for `restore`.
         console: the member at which the operator gave the command, if a director relays it.
@@ -536,6 +540,8 @@ class Request:
         is_from_supervisorctl: the `start_process` stands for Supervisor's own start command, which
             scripts give on every host and in any order. It is accepted although an entry of
             `requires` is down, and it resumes the schedule of a job without running the job.
+        deployment, steps: for `begin_deployment`, its options and what each host has read. The
+            master completes these records.
     """
 
     action: RequestAction
@@ -557,11 +563,13 @@ class Request:
     healthy_s: Count = 0
     replaces: Count | None = None
     is_from_supervisorctl: bool = False
+    deployment: Deployment | None = None
+    steps: tuple[HostStep, ...] = ()
 
     @property
     def is_large(self) -> bool:
         """Whether the request may be too large for a normal call, and needs a `LargeCall`."""
-        return self.rules is not None or self.backup is not None
+        return self.rules is not None or self.backup is not None or self.deployment is not None
 
 
 # --- the assignment table --------------------------------------------------------------------
@@ -745,11 +753,12 @@ class EventHistory:
 
 
 #: The actions with which an operator maintains one host.
-MaintenanceAction = Literal["reread", "update", "progress", "versions", "check"]
+MaintenanceAction = Literal["reread", "failure_output", "versions", "check"]
 QueryAction = Literal["tail", "signal", "statistics", "log_level", "examine", MaintenanceAction]
 #: The actions of a `Call`. Supervisord starts and stops processes, restarts, shuts down and reads
 #: logs. The agent accepts requests as the master, merges desired state and measures its host. For
-#: `confirm` and `renew`, see `core/orchestration/permits.py`.
+#: `confirm` and `renew`, see `core/orchestration/permits.py`. The argument of `deploy` is a
+#: `StepCommand`.
 RpcAction = Literal[
     "start",
     "stop",
@@ -761,6 +770,7 @@ RpcAction = Literal[
     "check_director",
     "confirm",
     "renew",
+    "deploy",
     QueryAction,
 ]
 

@@ -22,6 +22,7 @@ from supvisors.core.protocol.limits import (
     PosixSeconds,
     Text,
 )
+from supvisors.domain.deployments import DeploymentState, StepState
 from supvisors.domain.immutable import immutable
 from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Defect, Disturbance, Phase
 
@@ -645,6 +646,107 @@ class ReleaseMark:
         return digest == self.digest
 
 
+#: A list of programs in the record of a deployment has at most this many names.
+NAMES_STORED_MAX: Final = 100
+
+
+@immutable
+class Deployment:
+    """The master's record of one `cluster update`; see `core/deployment/machine.py`.
+
+    Attributes:
+        number: counts the deployments of the cluster, from 1.
+        timestamp: identifies it to the hosts, and orders it among the operators' commands.
+        groups: those whose definitions or rules it changes.
+        operator, issued_at: the name that the operator gave, if any, and the host of the command.
+        began_s, ended_s: in POSIX seconds. `ended_s` is 0 until it has ended.
+        at_a_time, timeout_s, healthy_time_s, reverts: the options of the command.
+        replaces: the number of the unfinished deployment that it has replaced, or 0.
+        previous_rules: the sections that its reversal restores, in the order in which it does so.
+            Each is encoded like `RulesRecord.sections`, and may contain secrets.
+        were_down: the programs of `groups` that were down when it began.
+        waiting_for: why the next hosts do not begin, or ''.
+        is_overdue: `timeout_s` has expired during a stop or an init job, which it awaits.
+        reason, failed_on: why it has failed, and on which host. That is '' if no host is at fault.
+        is_cancelled: an operator has asked for its reversal.
+        untested: after a success, the changed programs that have run on no host.
+        still_failing: after a success, the optional programs that worked neither before nor after.
+    """
+
+    number: Count = 0
+    timestamp: Count = 0
+    groups: tuple[Name, ...] = ()
+    state: DeploymentState = DeploymentState.RUNNING
+    operator: Text = ""
+    issued_at: NameOrEmpty = ""
+    began_s: PosixSeconds = 0
+    ended_s: PosixSeconds = 0
+    at_a_time: Count = 1
+    timeout_s: Count = 300
+    healthy_time_s: Count = 10
+    reverts: bool = True
+    replaces: Count = 0
+    previous_rules: tuple[str, ...] = field(default=(), repr=False)
+    were_down: tuple[str, ...] = ()
+    waiting_for: str = ""
+    is_overdue: bool = False
+    reason: str = ""
+    failed_on: NameOrEmpty = ""
+    is_cancelled: bool = False
+    untested: tuple[str, ...] = ()
+    still_failing: tuple[str, ...] = ()
+
+    @property
+    def key(self) -> Key:
+        return "deployment", str(self.number), ""
+
+
+@immutable
+class DefinitionChange:
+    """The digests of a group's definition on one host, before and after a deployment.
+
+    A digest is '' if the host does not have the group. No API may show a digest to the role
+    `watch`; see `plugin/config/definitions.py`.
+    """
+
+    group: Name
+    old: NameOrEmpty = field(default="", repr=False)
+    new: NameOrEmpty = field(default="", repr=False)
+
+
+@immutable
+class HostStep:
+    """The master's record of one host's part in a deployment.
+
+    Each host has a record of its own, so that the size of a write does not grow with the cluster.
+
+    Attributes:
+        number: that of the deployment.
+        files: the digest of all definitions in the host's files, at the time of the preview.
+        were_failing: the programs whose failure would be no deterioration.
+        is_idle: it loads the release side by side with the other standbys.
+        detail: what it waits for, why it is SKIPPED, or what has failed after it was REVERTED.
+        failure: why the release has failed on it, or ''.
+        is_closed: it needs no further command. After a failure, that is so only when its files
+            define what it has loaded, and that is not the failed release.
+    """
+
+    number: Count
+    host: Name
+    files: NameOrEmpty = field(default="", repr=False)
+    changes: tuple[DefinitionChange, ...] = ()
+    were_failing: tuple[str, ...] = ()
+    state: StepState = StepState.PENDING
+    is_idle: bool = False
+    detail: str = ""
+    failure: str = ""
+    is_closed: bool = False
+
+    @property
+    def key(self) -> Key:
+        return "step", str(self.number), self.host
+
+
 @immutable
 class VoterRecord:
     """The stored list of the hosts that count for the quorum. Only the table's store writes it.
@@ -732,6 +834,8 @@ TableRecord = (
     | ClusterRecord
     | RulesRecord
     | ReleaseMark
+    | Deployment
+    | HostStep
     | VoterRecord
     | DirectorRecord
     | Deletion

@@ -196,7 +196,6 @@ class RunControl:
         if is_first:
             stops = self.files.local_stops()
             self.tracker.restore(self.files.take_ended_runs(), stops)
-            self.files.load_unfinished_groups()
 
         if not self.tracker.conditions.instructions.has_stored_rules:
             with suppress(OSError, ValueError, SyntaxError):  # the agent reports the error
@@ -235,7 +234,6 @@ class RunControl:
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
         self.files.save_runs(tuple(self.tracker.programs.updated.values()))
-        self.files.save_unfinished_groups()
 
     def fence(self) -> None:
         """Stop the `self_fence` programs whose permit from the master has expired.

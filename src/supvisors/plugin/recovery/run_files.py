@@ -7,7 +7,6 @@
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
   next supervisord starts a program. In between it holds only the runs that an update has stopped,
   until they are replaced. The master may still count those as stopped by an operator.
-- `unfinished_groups.json` names the groups whose last `cluster update` has not succeeded.
 
 A `ChildProcess` does the writing. It runs as the agent's user, who owns the directory.
 """
@@ -38,7 +37,6 @@ T = TypeVar("T")
 INSTRUCTIONS: Final = "instructions"
 LOCAL_STOPS: Final = "local_stops"
 ENDED_RUNS: Final = "ended_runs"
-UNFINISHED_GROUPS: Final = "unfinished_groups"
 VERSION: Final = 1
 FILE_BYTES_MAX: Final = 16 * 1024 * 1024
 #: The least time between two background writes, and from a failed one to the next.
@@ -55,13 +53,10 @@ class RunFiles:
 
     Attributes:
         problem: why the stopped programs cannot be saved and how to fix that, or None.
-        unfinished_groups: the content of that file. `save_unfinished_groups` writes any change.
     """
 
     def __init__(self, guard: Guard) -> None:
         self.problem: Notice | None = None
-        self.unfinished_groups: frozenset[str] = frozenset()
-        self._saved_groups: frozenset[str] | None = frozenset()
         self._guard = guard
         self._options: ServerOptions  # set by `open`
         self._directory = ""
@@ -95,12 +90,6 @@ class RunFiles:
         found = self._read(LOCAL_STOPS, _parse_names, _STOPS_AT_RISK)
         self._saved_stops = found or frozenset()
         return self._saved_stops
-
-    def load_unfinished_groups(self) -> None:
-        """Set `unfinished_groups` to what an earlier supervisord has saved."""
-        consequence = "a reverted release may go unnoticed. Hint: run 'supvisors cluster update'"
-        found = self._read(UNFINISHED_GROUPS, _parse_names, consequence)
-        self.unfinished_groups = self._saved_groups = found or frozenset()
 
     def take_ended_runs(self) -> list[ProgramReport]:
         """Return the programs' last runs as saved at the last shutdown, and delete their file.
@@ -156,19 +145,11 @@ class RunFiles:
             self._saved_runs = runs
             self._start_writer(ENDED_RUNS, [report_to_json(each) for each in runs] or None)
 
-    def save_unfinished_groups(self) -> None:
-        """Save `unfinished_groups` in the background, if they changed."""
-        is_free = not self._writer.pid and time.monotonic() >= self._next_write_s
-        if is_free and self.unfinished_groups != self._saved_groups:
-            self._saved_groups = self.unfinished_groups
-            self._start_writer(UNFINISHED_GROUPS, sorted(self.unfinished_groups) or None)
-
     def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
         """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
         saves = (
             partial(self.save_stops, stops),
             partial(self.save_runs, ended_runs),
-            self.save_unfinished_groups,
         )
         for save in saves:
             if not self._writer.wait():
@@ -194,7 +175,6 @@ class RunFiles:
         self.problem = problem
 
         self._saved_stops = None  # the next successful write also clears the problem
-        self._saved_groups = None
         self._next_write_s = time.monotonic() + RETRY_S
 
     def _start_writer(self, name: str, entries: Sequence[object] | None) -> None:

@@ -1,84 +1,103 @@
-"""Rereads the configuration, and loads or reverts its changes without blocking supervisord.
+"""This host's part in a deployment: it loads, tests, confirms or reverts the definitions.
 
-An update applies exactly the changes that an earlier reread reported, or fails without changing
-anything. Once started, it continues without the agent and without the command, and so does the
-reversal after a failure. The master follows it through `ProgramReport.update`.
+The master repeats each `StepCommand`, and may die between any two. Once loading has begun, it
+continues without the master and without the agent, and so does the reversal after a failure.
+
+Nothing here survives a restart or a reload of supervisord, which loads the files. The master's
+next command then tests what has been loaded, and the master reports a release that should not be.
 """
 
 from __future__ import annotations
 
-import hmac
-import json
-import secrets
 import time
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final
 
-import supervisor.options
 from supervisor.options import ProcessGroupConfig
-from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
-from supvisors.domain.notice import Notice
-from supvisors.domain.runs import SLOW_STOP_S, UpdateStage
-from supvisors.plugin.config.definitions import is_same
-from supvisors.plugin.config.start_mode import start_mode_of
+from supvisors.domain.deployments import StepAction, StepCommand, StepReport, StepState
+from supvisors.domain.runs import UpdateStage
+from supvisors.plugin.config.definitions import digest_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.update.file_comparison import FileComparison
 from supvisors.plugin.update.group_change import GroupChange
+from supvisors.plugin.update.loading import Loading, LoadingError
+from supvisors.plugin.update.reading import (
+    Reading,
+    namespecs,
+    preview,
+    read_files,
+    report_loaded_sections,
+)
 from supvisors.plugin.update.trial import Trial, condition
-from supvisors.text.expansion import strict_expansion, without_environment
 
 if TYPE_CHECKING:
     from supervisor.supervisord import Supervisor
 
-#: How long to wait for a process to exit after its SIGKILL was due.
-KILL_TIMEOUT_S: Final = 30
-#: After this long without a request, the command counts as interrupted.
-COMMAND_SILENCE_S: Final = 5
-#: The trial of an interrupted update ends when the new processes have worked for this long.
-UNATTENDED_TRIAL_S: Final = 60
-PROBLEM_LENGTH_MAX: Final = 800
-_DIGEST_LENGTH: Final = 16
-_KINDS: Final = ("removed", "changed", "added")
-_AGAIN: Final = "Hint: run the update again"
+#: A failed release that is kept stays on this host until it has worked for this long.
+KEPT_TRIAL_S: Final = 60
+#: The late commands of this many earlier deployments are recognised and rejected.
+_EARLIER_MAX: Final = 16
+
+
+class _Stage(Enum):
+    """How far this host has come in a deployment."""
+
+    #: It knows the changes, and has loaded none of them.
+    PREPARED = auto()
+    #: It is loading the release, or testing it.
+    TRIAL = auto()
+    CONFIRMED = auto()
+    #: It is loading the previous definitions, or waiting until they work.
+    REVERTING = auto()
+    REVERTED = auto()
+    #: The deployment has ended without a reversal, and the release may be failing.
+    KEPT = auto()
 
 
 @dataclass
-class _Update:
-    """One update of this host, or its reversal.
+class _Step:
+    """This host's part in one deployment.
 
     Attributes:
-        batches: the remaining changes. Those of one batch proceed side by side.
-        previous: the configuration to which each group returns after a failure, or None for none.
-        interrupted: the processes that were running when the update stopped them.
-        deadline_s: when the stops time out, on `time.monotonic`.
-        problem: the error that has aborted it, or ''.
-        failure, output: for a reversal, those of the failed trial.
+        command: the latest one.
+        planned: the changes that the files had at the first command.
+        previous: the configuration to which each group reverts, or None for a group that is new.
+        interrupted: the processes that were running when the deployment stopped them.
+        is_pinned: the master keeps the programs of its groups on this host when they fail.
+        is_settled: the master has started all that it had to, since the last group was loaded.
+        failure, output: why the release has failed, and the end of the failed program's output.
+        revert_failure: why the previous definitions do not work either.
+        failing_s: when a program of a release that is kept was last seen not to work.
     """
 
+    command: StepCommand
     trial: Trial
-    changes: list[GroupChange] = field(default_factory=list)
-    batches: list[list[GroupChange]] = field(default_factory=list)
+    stage: _Stage = _Stage.PREPARED
+    planned: list[GroupChange] = field(default_factory=list)
     previous: dict[str, ProcessGroupConfig | None] = field(default_factory=dict)
     interrupted: set[ProcessHooks] = field(default_factory=set)
-    deadline_s: float = 0.0
-    is_on_trial: bool = False
-    problem: str = ""
+    is_pinned: bool = False
+    is_settled: bool = False
     failure: str = ""
     output: str = ""
+    revert_failure: str = ""
+    failing_s: float = 0.0
 
     @property
-    def waiting(self) -> list[GroupChange]:
-        return [change for batch in self.batches for change in batch]
+    def groups(self) -> list[str]:
+        return list(dict.fromkeys([*self.command.groups, *self.previous]))
 
 
 class GroupUpdate:
-    """Rereads the configuration and updates the groups of one supervisord, until it reloads.
+    """Executes the master's commands about deployments for one supervisord, until it reloads.
 
     Args:
         soon: makes supervisord run its next loop iteration without waiting.
@@ -93,286 +112,286 @@ class GroupUpdate:
         self._guard = guard
         self._supervisord = supervisord
         self._soon = soon
-        self._secret = secrets.token_bytes(16)
-        self._update = _Update(Trial(runs.tracker))
-        self._state = "finished"
-        self._announced: list[GroupChange] = []
-        self._announced_digest = ""
-        self._tested: set[ProcessHooks] = set()
-        self._applied_digest = ""
-        self._requested_s = 0.0
-        self._unsettled_s = 0.0
+
+        self._step = _Step(StepCommand(0, StepAction.KEEP), Trial(runs.tracker), _Stage.KEPT)
+        self._earlier: deque[int] = deque(maxlen=_EARLIER_MAX)
+        self._loading: Loading | None = None
         self._is_hooked = False
 
     # --- requests --------------------------------------------------------------------------
 
     def reread(self) -> dict[str, Any]:
-        """Reread the configuration; return the fields of a `RereadBody`, and our options."""
-        found = self._read()
-        changes = [each for each in found if not each.has_agent]
-        members = (hooks for each in changes for hooks in hooks_in(each.group))
-        return {
-            **{kind: [each.name for each in changes if each.kind == kind] for kind in _KINDS},
-            "restarts": _names(each.restarted for each in changes),
-            "stops": _names(set(each.alive).difference(each.restarted) for each in changes),
-            "new": [name for each in changes for name in each.added],
-            "jobs": _names(each.jobs for each in changes),
-            "failing": _names(map(self._failing, changes)),
-            "active": not all(hooks.is_stopped for hooks in members),
-            "unfinished": self._state == "unfinished",
-            "digest": self._digest(changes),
-            "rules": json.dumps(self._supervisord.options.supvisors_sections),
-            "checks": self._supervisord.options.supvisors_check_sections,
-            "option_names": self._supervisord.options.supvisors_option_names,
-            "unread": self._supervisord.options.supvisors_unread_options,
-            "start_modes": {
-                group.name: {each.name: start_mode_of(each) for each in group.process_configs}
-                for group in self._supervisord.options.process_group_configs
-            },
-            "spared": [each.name for each in found if each.has_agent],
-            "options": self._supervisord.options.supvisors.effective,
-        }
-
-    def perform(self, digest: str, step: str = "apply") -> dict[str, Any]:
-        """Perform a step of `update_groups` in `api/table.py`, and return the progress.
+        """Reread the configuration, and return what a deployment would change; see `preview`.
 
         Raises:
-            RPCError: the digest is outdated, or the configuration cannot be reread.
+            RPCError: the configuration is invalid, or supervisord is shutting down.
         """
-        is_up_to_date = step == "finish" and digest == self._digest([])
-        if step == "announce":
-            self._announce(digest)
-        elif step in ("apply", "try"):
-            if digest != self._applied_digest:
-                self._apply(digest, reverts=step == "try")
-        elif digest not in (self._announced_digest, self._applied_digest) and not is_up_to_date:
-            text = f"its supervisord was reloaded, or updated by another command. {_AGAIN}"
-            raise RPCError(Faults.FAILED, text)
-        elif step == "revert":
-            self._revert()
-        elif not self._update.batches:
-            if is_up_to_date and digest != self._announced_digest:
-                self._state = "finished"  # a later command has found nothing to change
-            if self._state != "reverted" and (is_up_to_date or digest == self._applied_digest):
-                self._runs.files.unfinished_groups = frozenset()
-            self._update = _Update(Trial(self._tracker))
-            self._state = "reverted" if self._state == "reverted" else "finished"
-        self._report_stages()
-        return self.progress()
+        return preview(read_files(self._supervisord, self._runs), self._runs)
 
-    def progress(self) -> dict[str, Any]:
-        """Return the state of the last update, as an `UpdateBody`."""
-        self._requested_s = time.monotonic()
-        update = self._update
-        waiting = dict.fromkeys(each.name for each in update.waiting)
-        return {
-            "digest": self._applied_digest,
-            "state": self._state,
-            "done": [each.name for each in update.changes if each.name not in waiting],
-            "waiting": list(waiting),
-            "stopping": _names(each.alive for each in update.waiting),
-            "problem": update.problem or update.trial.failure,
-            "reverted_for": update.failure,
-            "output": update.output or update.trial.output,
-            **update.trial.describe(),
-        }
+    def failure_output(self) -> str:
+        """Return the end of the output of the program that has failed the last deployment."""
+        return self._step.output or self._step.trial.last_output()
 
-    def warning(self) -> Notice | None:
-        """Return the warning about an update that was interrupted or reverted, if there is one."""
-        is_attended = time.monotonic() < self._requested_s + COMMAND_SILENCE_S
-        if self._state == "finished":
-            return self._earlier_warning()
-        if self._state == "unfinished" and is_attended:
-            return None
-        update = self._update
-        names = sorted({each.name for each in (*self._announced, *update.changes)})
-        is_idle = not update.is_on_trial if self._state == "reverted" else not update.changes
-        if is_idle and self.comparison.agrees(names):
-            self._state = "finished"
-            # `supervisorctl update` also ends the difference, but it loads the failed release.
-            restored = (c.name for c in self._announced if c.old == self._loaded_config(c.name))
-            self._runs.files.unfinished_groups -= set(restored)
-            self._report_stages()
-            return self._earlier_warning()
-        subject = f"the update of {', '.join(names)[:100]}"
-        if self._state == "unfinished":
-            hint = "run 'supvisors cluster update' again"
-            return Notice("update_unfinished", f"{subject} is unfinished", hint)
-        return Notice(
-            "update_reverted",
-            f"{subject} was reverted, so the configuration files differ from the running "
-            "definitions. A restart of supervisord would load the files",
-            "restore or correct the files, and then run 'supvisors cluster update'",
-        )
+    def perform(self, command: StepCommand) -> StepReport:
+        """Do what the master asks for, unless that has been done, and report the progress.
 
-    def _earlier_warning(self) -> Notice | None:
-        """Return a warning about the groups whose last update has ended without a success.
-
-        A supervisord that restarts during or after such an update loads the failed release. That
-        agrees with the files, so only a successful update ends this warning.
+        Raises:
+            RPCError: the command belongs to an earlier deployment, or supervisord is shutting down.
         """
-        names = sorted(self._runs.files.unfinished_groups)
-        if not names:
-            return None
-        return Notice(
-            "update_not_confirmed",
-            f"the last update of {', '.join(names)[:100]} did not succeed on this host, so the "
-            "loaded definitions or the files may be those of a failed release",
-            "make sure that the files are correct, and then run 'supvisors cluster update'",
-        )
-
-    # --- the files -------------------------------------------------------------------------
-
-    def _read(self) -> list[GroupChange]:
-        """Reread the configuration; return the changes in `supervisorctl update` order."""
-        if waiting := self._update.waiting:
-            text = (
-                f"another update is in progress (at the group {waiting[0].name}). Hint: try again "
-                "when it has finished"
-            )
-            raise RPCError(Faults.FAILED, text)
+        if command.deployment in self._earlier:
+            raise RPCError(Faults.FAILED, "the command belongs to an earlier update")
         if self._is_leaving():
-            raise RPCError(
-                Faults.SHUTDOWN_STATE,
-                "supervisord is shutting down or reloading. Hint: try again later",
-            )
-        try:
-            with strict_expansion(supervisor.options):
-                SupervisorNamespaceRPCInterface(self._supervisord).reloadConfig()
-        except RPCError as error:
-            message = without_environment(error.text.removeprefix("CANT_REREAD: "))
-            message = " ".join(message.split())[:PROBLEM_LENGTH_MAX]
-            hint = "correct the configuration; run 'supvisors cluster check' for details"
-            raise RPCError(Faults.CANT_REREAD, f"{message}. Hint: {hint}") from error
-        added, _, removed = self._supervisord.diff_to_active()
-        # Supervisor would miss a group in which only rule options have changed.
-        changed = [
-            new
-            for new in self._supervisord.options.process_group_configs
-            if (old := self._loaded_config(new.name)) is not None and not is_same(old, new)
-        ]
-        configs = {old.name: None for old in removed} | {new.name: new for new in changed + added}
-        return [GroupChange(self._supervisord, self._runs, *each) for each in configs.items()]
+            raise RPCError(Faults.SHUTDOWN_STATE)
 
-    def _read_previewed(self, digest: str) -> list[GroupChange]:
-        changes = [each for each in self._read() if not each.has_agent]
-        if digest != self._digest(changes):
-            text = "the configuration or the active groups changed after the preview"
-            raise RPCError(Faults.FAILED, f"nothing was updated because {text}. {_AGAIN}")
-        return changes
+        if command.deployment != self._step.command.deployment:
+            self._begin_step(command)
+        step = self._step
+        step.command = command
 
-    def _digest(self, changes: list[GroupChange]) -> str:
-        """Return a digest of the changes. It is keyed, so it cannot be used to guess passwords."""
-        facts = [(each.name, each.kind, _canonical(each.new)) for each in changes]
-        text = ascii([self._applied_digest, facts]).encode()
-        return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
+        if command.action is StepAction.REVERT:
+            self._revert()
+        elif command.action is StepAction.KEEP:
+            self._keep()
+        elif step.stage is _Stage.PREPARED and self._may_load(command.action):
+            self._load()
 
-    def _loaded_config(self, name: str) -> ProcessGroupConfig | None:
-        group = self._supervisord.process_groups.get(name)
-        return group.config if group else None
+        loaded = tuple(digest_of(self._loaded_config(name)) for name in command.groups)
+        step.is_settled |= command.settled == loaded and not self._waiting
+        self._conclude()
+        return self._report()
 
     # --- the steps -------------------------------------------------------------------------
 
-    def _announce(self, digest: str) -> None:
-        self._announced = self._read_previewed(digest)
-        self._announced_digest = digest
-        self._runs.files.unfinished_groups |= {each.name for each in self._announced}
-        if self._state != "unfinished":
-            self._update = _Update(Trial(self._tracker))
-        self._state = "unfinished"
-        self._update.problem = ""
-        self._update.trial.repeat()
-        self._update.is_on_trial = bool(self._update.changes)
+    def _begin_step(self, command: StepCommand) -> None:
+        earlier = self._step
+        earlier.trial.end_tests()
+        self._earlier.append(earlier.command.deployment)
+        step = self._step = _Step(command, Trial(self._tracker))
 
-    def _apply(self, digest: str, *, reverts: bool) -> None:
-        changes = self._read_previewed(digest)
-        needs_master = any(each.order and each.new and each.alive for each in changes)
-        if needs_master and not self._tracker.conditions.has_master:
-            raise RPCError(
-                Faults.FAILED,
-                "nothing was updated because the host has no master, which must start the programs "
-                "again. Hint: run the update again when 'supvisors status' shows a master",
-            )
-        self._applied_digest = digest
-        self._state = "unfinished" if digest == self._announced_digest else "finished"
-        self._begin(changes)
-        self._update.previous = {each.name: each.old for each in changes if reverts}
+        # The earlier release has not succeeded, so a reversal returns to the one before it.
+        is_unfinished = earlier.stage in (_Stage.PREPARED, _Stage.TRIAL, _Stage.REVERTING)
+        if is_unfinished or earlier.command.deployment == command.replaces:
+            step.previous = earlier.previous
+            step.interrupted = earlier.interrupted
+        step.is_pinned = earlier.is_pinned
+
+        if command.action not in (StepAction.REVERT, StepAction.KEEP):
+            reading = self._read_previewed()
+            step.planned = reading.changes if reading is not None else []
+        self._hook()
+        self._report_stages()
+
+    def _read_previewed(self) -> Reading | None:
+        """Reread the files. If they are not those of the preview, fail the step and return None."""
+        try:
+            reading = read_files(self._supervisord, self._runs)
+        except RPCError:  # its text may quote a command line
+            self._step.failure = "its files have changed since the preview, and are invalid"
+            return None
+
+        if reading.digest != self._step.command.files:
+            self._step.failure = "its files have changed since the preview"
+            return None
+        return reading
+
+    def _may_load(self, action: StepAction) -> bool:
+        if action is StepAction.PREPARE or self._step.failure:
+            return False
+        if action is StepAction.LOAD_IF_IDLE:
+            report = self._pending_report()
+            return not report.restarts and not report.is_active
+        return True
+
+    def _load(self) -> None:
+        step = self._step
+        reading = self._read_previewed()
+        if reading is None:
+            return
+
+        # A deployment that this one replaces may be in the middle of stopping further groups.
+        names = [each.name for each in (*reading.changes, *self._waiting)]
+        changes = [self._change(name, reading.configs.get(name)) for name in dict.fromkeys(names)]
+
+        # The host may have loaded a part of the release without testing it, as after a reboot.
+        loaded_early = self._loaded_early()
+        for change in changes:
+            step.previous.setdefault(change.name, change.old)
+
+        step.stage = _Stage.TRIAL
+        self._begin_loading(changes, loaded_early)
+
+    def _loaded_early(self) -> list[ProcessHooks]:
+        """Return the processes of the groups that may already have definitions of the release."""
+        step = self._step
+        changed = {each.name for each in step.planned}
+        names = (name for name in step.groups if name in step.previous or name not in changed)
+        return [hooks for name in names for hooks in self._members(name)]
 
     def _revert(self) -> None:
-        """Return to the previous definitions. Without an update, only begin to warn."""
-        failed = self._update
-        if failed.changes and not failed.previous:
-            return  # it is to be kept, or is itself a reversal
-        self._state = "reverted"
-        self._announced += failed.changes
-        output = failed.trial.last_output()
-        touched = {hooks.group for hooks in failed.interrupted}
-        self._begin(
-            [
-                GroupChange(self._supervisord, self._runs, name, old, failed.interrupted)
-                for name, old in failed.previous.items()
-                if name in touched or old is not self._loaded_config(name)
-            ]
-        )
-        self._update.interrupted = failed.interrupted
-        self._update.failure = failed.problem or failed.trial.failure
-        self._update.output = output
-        self._guard.log("warn", f"reverting the update: {self._update.failure or 'by a command'}")
+        step = self._step
+        if step.stage in (_Stage.REVERTING, _Stage.REVERTED):
+            return
+        step.output = step.output or step.trial.last_output()
 
-    def _begin(self, changes: list[GroupChange]) -> None:
+        touched = {hooks.group for hooks in step.interrupted}
+        changes = [
+            self._change(name, old)
+            for name, old in step.previous.items()
+            if name in touched or old is not self._loaded_config(name)
+        ]
+        if changes:
+            self._guard.log("warn", f"reverting the update: {step.failure or 'by the master'}")
+
+        step.stage = _Stage.REVERTING
+        self._begin_loading(changes, [])
+
+    def _keep(self) -> None:
+        step = self._step
+        if step.stage in (_Stage.KEPT, _Stage.REVERTING, _Stage.REVERTED):
+            return
+
+        step.output = step.output or step.trial.last_output()
+        step.trial.end_tests()
+        step.stage = _Stage.KEPT
+        step.failing_s = time.monotonic()
+        self._report_stages()
+
+    def _conclude(self) -> None:
+        """End the trial of the release or of the previous definitions, if it is over."""
+        step = self._step
+        command = step.command
+
+        if step.stage is _Stage.TRIAL and command.action is StepAction.CONFIRM:
+            # A failover may be about to start an untested program here.
+            if command.settled is None or self._trial_report().state is not StepState.PASSED:
+                return
+            step.stage = _Stage.CONFIRMED
+        elif step.stage is _Stage.REVERTING and not self._waiting:
+            # Without a change, there is nothing that the master would have to start.
+            is_started = step.is_settled or not step.previous
+            if not step.revert_failure and (not is_started or step.trial.waiting_for()):
+                return
+            step.stage = _Stage.REVERTED
+        else:
+            return
+
+        step.trial.end_tests()
+        step.is_pinned = False
+        self._report_stages()
+
+    def _change(self, name: str, new: ProcessGroupConfig | None) -> GroupChange:
+        return GroupChange(self._supervisord, self._runs, name, new, self._step.interrupted)
+
+    def _begin_loading(self, changes: list[GroupChange], retested: list[ProcessHooks]) -> None:
+        step = self._step
         outdated = {hooks for each in changes for hooks in each.outdated}
-        unchanged = (h for each in changes for h in hooks_in(each.group) if h not in outdated)
-        waits_s = [hooks.process.config.stopwaitsecs for hooks in outdated]
-        batches = [[each for each in changes if each.kind == kind] for kind in _KINDS]
-        if max(waits_s, default=0) > SLOW_STOP_S:
-            # The repair of a server must not wait for a worker that finishes a long job.
-            free = (each for each in changes if self._state == "reverted" or not each.jobs)
-            repairs = (each.split_off(self._failing(each)) for each in free)
-            batches.insert(0, list(filter(None, repairs)))
-        self._update = _Update(
-            Trial(self._tracker, unchanged),
+        unchanged = [h for each in changes for h in hooks_in(each.group) if h not in outdated]
+
+        earlier_trial = step.trial
+        step.trial = Trial(self._tracker, unchanged, step.command.were_failing)
+        step.trial.take_tests(earlier_trial)
+        step.trial.watch(hooks for hooks in retested if hooks not in outdated)
+        step.is_pinned = True
+        step.is_settled = False
+
+        self._loading = Loading(
+            self._supervisord,
             changes,
-            list(filter(None, batches)),
-            deadline_s=time.monotonic() + sum(waits_s) + KILL_TIMEOUT_S,
-            is_on_trial=bool(changes),
+            interrupted=step.interrupted,
+            failing=lambda change: self._failing(change.restarted),
+            is_reversal=step.stage is _Stage.REVERTING,
         )
         self._report_stages()
-        self._hook()
         self._soon()
 
-    def _failing(self, change: GroupChange) -> list[ProcessHooks]:
-        """Return the outdated processes that should work but do not."""
-        found = ((hooks, condition(self._tracker, hooks)) for hooks in change.restarted)
-        return [hooks for hooks, each in found if each.failed or each.starting]
+    # --- reports ---------------------------------------------------------------------------
+
+    def _report(self) -> StepReport:
+        step = self._step
+        if step.stage is _Stage.PREPARED:
+            return replace(self._pending_report(), failure=step.failure)
+        if step.stage is _Stage.TRIAL:
+            return replace(self._trial_report(), failure=step.failure)
+        if step.stage is _Stage.CONFIRMED:
+            return self._results(StepState.CONFIRMED)
+        if step.stage is _Stage.REVERTING:
+            return replace(self._trial_report(), state=StepState.REVERTING, failure=step.failure)
+
+        return StepReport(
+            StepState.REVERTED if step.stage is _Stage.REVERTED else StepState.FAILED,
+            failure=step.failure,
+            revert_failure=step.revert_failure,
+            has_other_files=not self.comparison.agrees(step.groups),
+        )
+
+    def _pending_report(self) -> StepReport:
+        """Describe what loading would do now. An application may have moved since the preview."""
+        step = self._step
+        changes = [self._change(each.name, each.new) for each in step.planned]
+        members = [hooks for name in step.groups for hooks in self._members(name)]
+
+        affected = {hooks for each in changes for hooks in each.restarted}
+        for hooks in (*self._loaded_early(), *(h for each in changes for h in each.rechecked)):
+            if self._tracker.is_active(hooks.namespec):
+                affected.add(hooks)
+
+        return StepReport(
+            StepState.PENDING,
+            restarts=tuple(namespecs(affected)),
+            failing=tuple(namespecs(self._failing(list(affected)))),
+            added=tuple(name for each in changes for name in each.added),
+            has_init_jobs=any(each.jobs for each in changes),
+            is_active=not all(hooks.is_stopped for hooks in members),
+        )
+
+    def _trial_report(self) -> StepReport:
+        step = self._step
+        if waiting := self._waiting:
+            stopping = namespecs(hooks for each in waiting for hooks in each.alive)
+            names = ", ".join(stopping[:3]) or waiting[0].name
+            return StepReport(StepState.LOADING, f"{names} to stop", is_slow=True)
+
+        if waiting_for := step.trial.waiting_for():
+            return StepReport(StepState.STARTING, waiting_for, is_slow=step.trial.has_init_job())
+        if not step.is_settled:
+            return StepReport(StepState.STARTING)
+
+        healthy_time_s = step.command.healthy_time_s
+        if step.stage is _Stage.TRIAL and (recent := step.trial.working_for_less(healthy_time_s)):
+            groups = ", ".join(sorted({hooks.group for hooks in recent})[:3])
+            return StepReport(StepState.TESTING, f"{groups} to stay up for {healthy_time_s} s")
+        return self._results(StepState.PASSED)
+
+    def _results(self, state: StepState) -> StepReport:
+        tested, untested, still_failing = self._step.trial.results()
+        return StepReport(state, tested=tested, untested=untested, still_failing=still_failing)
 
     def _report_stages(self) -> None:
-        update = self._update
-        groups = self._supervisord.process_groups
-        tried = update.changes if update.is_on_trial else []
-        planned = [*self._announced, *update.changes] if self._state == "unfinished" else []
-        names = {
-            UpdateStage.TRIAL: _names(hooks_in(groups.get(each.name)) for each in tried),
-            UpdateStage.REMOVAL: _names(each.removed for each in planned),
-            UpdateStage.REPLACEMENT: _names(each.outdated for each in update.waiting),
-        }
-        if self._state == "reverted":  # what the update has removed is about to return
-            names[UpdateStage.REPLACEMENT] += (n for each in update.waiting for n in each.added)
-        if not update.is_on_trial:
-            self._end_tests(self._tested)
-        self._tracker.programs.set_stages({n: stage for stage in names for n in names[stage]})
+        """Pass on to the master what the deployment is doing to each program."""
+        step = self._step
+        stages: dict[str, UpdateStage] = {}
 
-    def _end_tests(self, tested: Iterable[ProcessHooks]) -> None:
-        for hooks in self._tested.intersection(tested):
-            self._tested.remove(hooks)
-            self._tracker.health.end_test(hooks.namespec)
+        if step.is_pinned:
+            members = (hooks for name in step.groups for hooks in self._members(name))
+            stages |= dict.fromkeys(namespecs(members), UpdateStage.TRIAL)
+
+        if step.stage in (_Stage.PREPARED, _Stage.TRIAL):
+            removed = (hooks for each in step.planned for hooks in each.removed)
+            stages |= dict.fromkeys(namespecs(removed), UpdateStage.REMOVAL)
+
+        for change in self._waiting:
+            stages |= dict.fromkeys(namespecs(change.outdated), UpdateStage.REPLACEMENT)
+
+            # What the release has removed is about to return.
+            if step.stage is _Stage.REVERTING:
+                stages |= dict.fromkeys(change.added, UpdateStage.REPLACEMENT)
+
+        self._tracker.programs.set_stages(stages)
 
     # --- supervisord's loop ----------------------------------------------------------------
 
-    def _is_leaving(self) -> bool:
-        return bool(self._supervisord.options.mood < SupervisorStates.RUNNING)
-
     def _hook(self) -> None:
-        """Advance the update after each loop iteration, when no list of groups is in use."""
+        """Advance the step after each loop iteration, when no list of groups is in use."""
         if self._is_hooked:
             return
         tick = self._supervisord.tick
@@ -380,101 +399,103 @@ class GroupUpdate:
         abort = self._guard.wrap(self._abort, None)
 
         def tick_and_advance(*arguments: Any, **options: Any) -> None:
-            if self._update.is_on_trial and not advance():
-                abort("internal error in supervisord. Hint: see supervisord's log")
+            if (self._step.is_pinned or self._waiting) and not advance():
+                abort("internal error in supervisord; see its log")
             tick(*arguments, **options)
 
         self._supervisord.tick = tick_and_advance
         self._is_hooked = True
 
     def _advance(self) -> bool:
-        """Continue the update and its trial, and return True.
+        """Continue loading and testing, and return True.
 
         The caller's `Guard` wrapper returns False instead if this raises an exception.
         """
-        update = self._update
+        step = self._step
         if self._is_leaving():
-            update.previous = {}
-            self._abort("supervisord is shutting down or reloading, and will load the files again")
+            self._abort("supervisord is shutting down or reloading")
             return True
-        if update.batches:
-            self._advance_batch(update.batches[0])
-            update.batches = list(filter(None, update.batches))
-        for name in update.trial.drop_replaced(self._supervisord):
-            update.previous.pop(name, None)
-        update.trial.check()
-        now_s = time.monotonic()
-        if update.trial.failure and not update.previous:
-            self._end_tests(self._tested)  # nothing reverts these checks
-        if update.previous and (update.problem or update.trial.failure):
-            self._revert()
-            self._advance()  # before `autorestart` runs the failed program again
-        elif update.batches or (self._state != "reverted" and update.trial.unsettled()):
-            self._unsettled_s = now_s
-        elif now_s > max(self._unsettled_s, self._requested_s) + UNATTENDED_TRIAL_S:
-            update.is_on_trial = False
-            self._report_stages()
+
+        problem = self._advance_loading()
+
+        # `supervisorctl update` has loaded something newer, which no reversal may undo.
+        for name in step.trial.drop_replaced(self._supervisord):
+            step.previous.pop(name, None)
+
+        step.trial.check()
+        problem = problem or step.trial.failure
+        if step.stage is _Stage.KEPT:
+            self._unpin_once_working()
+        elif step.stage is _Stage.REVERTING:
+            step.revert_failure = step.revert_failure or problem
+        elif problem:
+            step.failure = step.failure or problem
+            if step.command.reverts:
+                self._revert()
+                self._advance()  # before `autorestart` runs the failed program again
         return True
 
-    def _advance_batch(self, batch: list[GroupChange]) -> None:
-        """Stop the groups in the order of their applications, and load those that have stopped."""
-        update = self._update
-        for change in batch:
-            if self._supervisord.process_groups.get(change.name) is not change.group:
-                update.previous = {}
-                self._abort(f"another command has added or removed {change.name}. {_AGAIN}")
-                return
-        orders = {change.order for change in batch if change.order and change.alive}
-        for change in sorted(batch, key=lambda each: each.order):
-            if not change.order or change.order >= max(orders, default=()):
-                update.interrupted.update(change.stop_next())
-            # An application that stops earlier also starts later.
-            is_early = any(other[:1] < change.order[:1] for other in orders)
-            if not (change.alive or is_early or update.problem):
-                batch.remove(change)
-                self._load(change)
-        if batch and time.monotonic() > update.deadline_s:
-            self._abort(
-                f"timed out waiting for the group {batch[0].name} to stop. Hint: check "
-                "'supervisorctl status' on that host"
-            )
-
-    def _load(self, change: GroupChange) -> None:
-        interrupted = {hooks.namespec for hooks in self._update.interrupted}
+    def _advance_loading(self) -> str:
+        """Load the groups that have stopped. Return why the others cannot be loaded, or ''."""
+        if self._loading is None:
+            return ""
         try:
-            loaded = change.load(interrupted, is_reversal=self._state == "reverted")
-        except (OSError, ValueError) as error:
-            hint = "fix the cause and run the update again"
-            self._abort(f"cannot add the group {change.name} ({error}). Hint: {hint}")
-            return
-        self._update.trial.add(loaded, self._update.interrupted.intersection(change.outdated))
-        if self._state == "reverted":
-            self._end_tests(hooks_in(change.group))
+            self._loading.advance(self._handle_loaded)
+        except LoadingError as error:
+            self._guard.log("warn", f"the update has failed: {error}")
+            self._loading.cancel()
+            self._report_stages()
+            return str(error)
+        return ""
+
+    def _handle_loaded(self, change: GroupChange, loaded: list[ProcessHooks]) -> None:
+        step = self._step
+        step.trial.add(loaded, step.interrupted.intersection(change.outdated))
+        if step.stage is _Stage.TRIAL:
+            step.trial.test(change.rechecked)
         else:
-            self._tested.update(change.rechecked)
-            self._update.trial.test(change.rechecked)
+            step.trial.end_tests(change.name)
+
+        report_loaded_sections(self._supervisord)
         self._report_stages()
         self._guard.log("info", f"the update has {change.kind} the group {change.name}")
         self._soon()
 
+    def _unpin_once_working(self) -> None:
+        """Let a release that was kept fail over again, when a failure may be due to its host."""
+        step = self._step
+        now_s = time.monotonic()
+        if self._waiting or step.trial.is_failing():
+            step.failing_s = now_s
+        elif not step.failure or now_s > step.failing_s + KEPT_TRIAL_S:
+            step.is_pinned = False
+            self._report_stages()
+
     def _abort(self, problem: str) -> None:
-        self._update.problem = problem
-        self._update.batches = []
-        self._update.is_on_trial = False
+        step = self._step
+        step.failure = step.failure or problem
+        step.is_pinned = False
+        self._loading = None
         self._report_stages()
-        self._guard.log("warn", f"the update has failed: {problem}")
+        self._guard.log("warn", f"the update was interrupted: {problem}")
 
+    # --- helpers ---------------------------------------------------------------------------
 
-def _names(lists: Iterable[Iterable[ProcessHooks]]) -> list[str]:
-    return sorted(hooks.namespec for each in lists for hooks in each)
+    @property
+    def _waiting(self) -> list[GroupChange]:
+        return self._loading.waiting if self._loading is not None else []
 
+    def _is_leaving(self) -> bool:
+        return bool(self._supervisord.options.mood < SupervisorStates.RUNNING)
 
-def _canonical(value: object) -> object:
-    """Return the content of a configuration object in a form that is equal on every reread."""
-    if isinstance(value, list):
-        return sorted(map(ascii, map(_canonical, value)))
-    if isinstance(value, type) or callable(value) or not hasattr(value, "__dict__"):
-        return value
-    return [
-        (key, _canonical(each)) for key, each in sorted(vars(value).items()) if key != "options"
-    ]
+    def _members(self, group: str) -> list[ProcessHooks]:
+        return hooks_in(self._supervisord.process_groups.get(group))
+
+    def _loaded_config(self, name: str) -> ProcessGroupConfig | None:
+        group = self._supervisord.process_groups.get(name)
+        return group.config if group else None
+
+    def _failing(self, processes: list[ProcessHooks]) -> list[ProcessHooks]:
+        """Return those of the processes that should work but do not."""
+        found = ((hooks, condition(self._tracker, hooks)) for hooks in processes)
+        return [hooks for hooks, each in found if each.failed or each.starting]

@@ -1,10 +1,11 @@
-"""Judges the processes that an update has loaded."""
+"""Judges the processes that a deployment has loaded, or whose checks it has changed."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from supervisor.states import ProcessStates
 
@@ -22,35 +23,46 @@ OUTPUT_BYTES_MAX: Final = 4000
 
 
 class Condition(NamedTuple):
-    """The state of one process. At most one field is set, and none if it need not run."""
+    """The state of one process. No field is set if it need not run.
 
-    healthy_s: float | None = None
+    Attributes:
+        starting: what it has yet to do, such as "shop:web to become ready".
+        is_recovering: it is starting after a crash or a failed start.
+        failed: why it does not work.
+    """
+
+    is_working: bool = False
     starting: str = ""
+    is_recovering: bool = False
     failed: str = ""
 
 
 def condition(tracker: RunTracker, hooks: ProcessHooks) -> Condition:
-    """Return for how long a process has worked, or else why it does not work."""
+    """Return whether a process works, or else why it does not."""
     name = hooks.namespec
     health = hooks.health
-    now_s = monotonic_ns() / 1e9
     run = tracker.run(name)
-    if run is None or tracker.instruction(name).is_scheduled:
+    instruction = tracker.instruction(name)
+    if run is None or instruction.is_scheduled:
         return Condition()
+
     if run.health in (HealthState.LATE, HealthState.UNHEALTHY):
-        return Condition(failed=f"{name} is {run.health.name} ({run.health_reason})")
+        return Condition(failed=f"{name} is {run.health.name}: {run.health_reason}")
+
     if not tracker.is_active(name):
         verb = {Phase.START_FAILED: "failed to start", Phase.CRASHED: "has exited"}.get(run.phase)
-        has_failed = verb and not tracker.instruction(name).is_held
-        return Condition(failed=f"{name} {verb} ({run.error})" if has_failed else "")
-    if not health.has_recovered(now_s):
-        return Condition(starting=f"{name} to recover (it {health.last_failure})")
-    if tracker.instruction(name).is_init_job:
+        if verb is None or instruction.is_held:
+            return Condition()
+        return Condition(failed=f"{name} {verb}: {run.error}")
+
+    if not health.has_recovered(_now_s()):
+        starting = f"{name} to recover after it {health.last_failure}"
+        return Condition(starting=starting, is_recovering=True)
+    if instruction.is_init_job:
         return Condition(starting=f"{name} to complete")
     if run.health is HealthState.WAITING or health.healthy_since_s is None:
         return Condition(starting=f"{name} to become ready")
-    is_checked = run.health is HealthState.READY
-    return Condition(tracker.health.age_s(name) if is_checked else now_s - health.healthy_since_s)
+    return Condition(is_working=True)
 
 
 def is_serving(tracker: RunTracker, hooks: ProcessHooks) -> bool:
@@ -60,15 +72,24 @@ def is_serving(tracker: RunTracker, hooks: ProcessHooks) -> bool:
     return is_healthy and bool(hooks.process.state == ProcessStates.RUNNING)
 
 
-def _run_time_s(hooks: ProcessHooks) -> float:
-    return float(hooks.process.laststop - hooks.process.laststart)
+@dataclass
+class _Subject:
+    """What a trial has seen of one process.
 
+    A worker with a job limit exits and starts again all the time. It need not prove itself again
+    after each expected exit, and any other exit fails the trial. So nothing here is ever reset.
 
-def _without_repeats(output: str) -> str:
-    """Return the output of the last attempt to start, if all attempts wrote the same lines."""
-    lines = output.split("\n")
-    periods = (n for n in range(1, len(lines) // 2 + 1) if lines[n:] == lines[:-n])
-    return "\n".join(lines[-next(periods, len(lines)) :])
+    Attributes:
+        crashes: those that preceded the trial.
+        is_running_on: only its checks have changed, so it is judged by their results alone.
+        working_since_s: when it first worked, on the monotonic clock.
+        has_passed: each of its checks has passed.
+    """
+
+    crashes: int = 0
+    is_running_on: bool = False
+    working_since_s: float | None = None
+    has_passed: bool = False
 
 
 class Trial:
@@ -77,65 +98,120 @@ class Trial:
     Args:
         unchanged: the other processes of the updated groups. Those that work now must work again
             after the update, but may crash in between, for example while their store restarts.
+        were_failing: the namespecs of the programs that did not work before. The failure of such a
+            program is no deterioration, so it fails the trial only if the program is required.
 
     Attributes:
         failure: describes that failure, or is ''.
-        output: the end of the failed process's output.
     """
 
-    def __init__(self, tracker: RunTracker, unchanged: Iterable[ProcessHooks] = ()) -> None:
+    def __init__(
+        self,
+        tracker: RunTracker,
+        unchanged: Iterable[ProcessHooks] = (),
+        were_failing: Collection[str] = (),
+    ) -> None:
         self._tracker = tracker
         self._unchanged = [hooks for hooks in unchanged if is_serving(tracker, hooks)]
-        #: The new processes, each with the number of its crashes that do not count.
-        self._crashes: dict[ProcessHooks, int] = {}
+        self._were_failing = frozenset(were_failing)
+
+        self._subjects: dict[ProcessHooks, _Subject] = {}
+        self._excused: list[ProcessHooks] = []
+        #: The processes whose checks are on test, so that their failure restarts nothing.
+        self._on_test: set[ProcessHooks] = set()
         #: By namespec, for how long a working process had run when the update stopped it.
         self._uptimes_s: dict[str, float] = {}
-        #: The processes that keep running, and whose new checks are on test.
-        self._tested: list[ProcessHooks] = []
         self._log_starts: dict[ProgramLog, tuple[int, int]] = {}
+
         self.failure = ""
-        self.output = ""
+        self._failure_output = ""
+
+    # --- the processes ---------------------------------------------------------------------
 
     def add(self, loaded: Iterable[ProcessHooks], stopped: Iterable[ProcessHooks]) -> None:
-        working = (each for each in stopped if each.health.has_recovered(monotonic_ns() / 1e9))
+        """Judge the new processes of a group, which replace the ones that were stopped."""
+        working = (each for each in stopped if each.health.has_recovered(_now_s()))
         self._uptimes_s |= {each.namespec: _run_time_s(each) for each in working}
+
         for hooks in loaded:
-            self._crashes[hooks] = 0
             self._log_starts |= {log: log.end() for log in hooks.logs.values()}
+            self._judge(hooks, _Subject())
+
+    def watch(self, processes: Iterable[ProcessHooks]) -> None:
+        """Judge processes that were loaded earlier. Their past crashes may have been fixed."""
+        for hooks in processes:
+            self._judge(hooks, _Subject(crashes=hooks.health.crashes))
 
     def test(self, rechecked: Iterable[ProcessHooks]) -> None:
-        """Test the new checks of processes that keep running."""
+        """Test the new checks of processes that are not restarted."""
         for hooks in rechecked:
-            self._tested.append(hooks)
+            self._on_test.add(hooks)
             self._tracker.health.begin_test(hooks.namespec)
+            self._judge(hooks, _Subject(is_running_on=True))
+
+    def _judge(self, hooks: ProcessHooks, subject: _Subject) -> None:
+        name = hooks.namespec
+        if name in self._were_failing and not self._tracker.instruction(name).is_required:
+            self._excused.append(hooks)
+        else:
+            self._subjects[hooks] = subject
+
+    def take_tests(self, earlier: Trial) -> None:
+        """Keep the checks of a failed trial on test, until the previous ones have been loaded."""
+        self._on_test |= earlier._on_test
+
+    def end_tests(self, group: str = "") -> None:
+        """Let the checks of one group or of all act normally again."""
+        for hooks in [each for each in self._on_test if group in ("", each.group)]:
+            self._on_test.remove(hooks)
+            self._tracker.health.end_test(hooks.namespec)
 
     def drop_replaced(self, supervisord: Supervisor) -> set[str]:
         """Forget the processes that `supervisorctl update` has replaced; return their groups."""
-        known = (*self._crashes, *self._unchanged)
+        known = (*self._subjects, *self._excused, *self._unchanged)
         gone = {each for each in known if find_hooks(supervisord, each.namespec) is not each}
-        self._crashes = {each: n for each, n in self._crashes.items() if each not in gone}
-        self._unchanged = [each for each in self._unchanged if each not in gone]
-        return {each.group for each in gone}
+        if not gone:
+            return set()
 
-    def repeat(self) -> None:
-        """Forget the past failures, because the operator may have fixed their cause."""
-        self._crashes = {hooks: hooks.health.crashes for hooks in self._crashes}
-        self.failure = self.output = ""
+        self._subjects = {each: s for each, s in self._subjects.items() if each not in gone}
+        self._excused = [each for each in self._excused if each not in gone]
+        self._unchanged = [each for each in self._unchanged if each not in gone]
+
+        groups = {each.group for each in gone}
+        for group in groups:
+            self.end_tests(group)
+        return groups
+
+    # --- judging ---------------------------------------------------------------------------
 
     def check(self) -> None:
-        """Set `failure` if a new process has crashed or failed."""
-        for hooks in self._tested:
-            self.failure = self.failure or self._tracker.health.evidence(hooks.namespec).failure
-        for hooks, crashes in () if self.failure else self._crashes.items():
-            self.failure = condition(self._tracker, hooks).failed
-            if hooks.health.crashes > crashes:
-                self.failure = f"{hooks.namespec} {hooks.health.last_failure}"
-            elif self._has_quit(hooks):
-                hint = "keep it in the foreground, or set autorestart=false if it is a job"
-                self.failure = f"{hooks.namespec} has exited without an error. Hint: {hint}"
+        """Note what each process has shown since the last call, and set `failure` at the first."""
+        if self.failure:
+            return
+
+        for hooks, subject in self._subjects.items():
+            self.failure = self._failure_of(hooks, subject)
             if self.failure:
-                self.output = self._output(hooks)
+                self._failure_output = self._output(hooks)
                 return
+
+            if condition(self._tracker, hooks).is_working:
+                subject.working_since_s = subject.working_since_s or _now_s()
+                subject.has_passed |= not self._tracker.health.evidence(hooks.namespec).pending
+
+    def _failure_of(self, hooks: ProcessHooks, subject: _Subject) -> str:
+        name = hooks.namespec
+        if subject.is_running_on:
+            return self._tracker.health.evidence(name).failure
+
+        if hooks.health.crashes > subject.crashes:
+            return f"{name} {hooks.health.last_failure}"
+        if self._has_quit(hooks):
+            return (
+                f"{name} has exited without an error; keep it in the foreground, or set "
+                "autorestart=false if it is a job"
+            )
+        return condition(self._tracker, hooks).failed
 
     def _has_quit(self, hooks: ProcessHooks) -> bool:
         """Return whether a server has completed, in less time than its predecessor had run."""
@@ -143,37 +219,82 @@ class Trial:
         run = self._tracker.run(name)
         if not run or run.phase is not Phase.COMPLETED or name not in self._uptimes_s:
             return False
+
         instruction = self._tracker.instruction(name)
         is_job = instruction.is_init_job or instruction.is_scheduled
         is_server = kind_of(hooks.process.config) is ProgramKind.SERVER and not is_job
         return is_server and _run_time_s(hooks) < self._uptimes_s[name]
 
-    def unsettled(self) -> dict[ProcessHooks, str]:
-        """Return the processes that should work but do not, each with a description."""
-        disturbed = (hooks for hooks in self._unchanged if not is_serving(self._tracker, hooks))
-        found = {hooks: condition(self._tracker, hooks) for hooks in (*self._crashes, *disturbed)}
-        texts = {hooks: text for hooks, c in found.items() if (text := c.starting or c.failed)}
-        for hooks in (*self._crashes, *self._tested):
-            if pending := self._tracker.health.evidence(hooks.namespec).pending:
-                texts.setdefault(hooks, pending)
-        return texts
+    def waiting_for(self) -> str:
+        """Return a phrase such as "shop:web to become ready" for a process that has yet to pass."""
+        return next(iter(self._unproven().values()), "")
+
+    def _unproven(self) -> dict[ProcessHooks, str]:
+        found = {}
+        for hooks, subject in self._subjects.items():
+            if subject.has_passed:
+                continue
+            now = condition(self._tracker, hooks)
+            pending = self._tracker.health.evidence(hooks.namespec).pending
+            if text := now.starting or pending or (now.failed and f"{hooks.namespec} to recover"):
+                found[hooks] = text
+
+        for hooks in self._unchanged:
+            if hooks in self._subjects or is_serving(self._tracker, hooks):
+                continue
+            now = condition(self._tracker, hooks)
+            if now.is_recovering or now.failed:
+                found[hooks] = f"{hooks.namespec} to recover"
+        return found
+
+    def has_init_job(self) -> bool:
+        """Return whether one of the new init jobs is running."""
+        names = (hooks.namespec for hooks in self._subjects)
+        tracker = self._tracker
+        return any(tracker.instruction(n).is_init_job and tracker.is_active(n) for n in names)
+
+    def working_for_less(self, time_s: float) -> list[ProcessHooks]:
+        """Return the processes that have begun to work less than this many seconds ago."""
+        recent = []
+        for hooks, subject in self._subjects.items():
+            run = self._tracker.run(hooks.namespec)
+            if run is None or self._tracker.instruction(hooks.namespec).is_scheduled:
+                continue
+
+            # One that has completed or was stopped has no more to show.
+            if not self._tracker.is_active(hooks.namespec) and run.phase is not Phase.RESTART_DUE:
+                continue
+            if _now_s() < (subject.working_since_s or _now_s()) + time_s:
+                recent.append(hooks)
+        return recent
+
+    def is_failing(self) -> bool:
+        """Return whether one of the processes does not work at this moment."""
+        conditions = (condition(self._tracker, hooks) for hooks in self._subjects)
+        return any(each.failed or each.starting for each in conditions)
+
+    # --- results ---------------------------------------------------------------------------
+
+    def results(self) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
+        """Return the fields `tested`, `untested` and `still_failing` of a `StepReport`."""
+        tested = []
+        untested = []
+        for hooks in (*self._subjects, *self._excused):
+            if hooks.process.laststart:
+                tested.append(hooks.namespec)
+            else:
+                untested.append(hooks.namespec)
+
+        still_failing = []
+        for hooks in self._excused:
+            now = condition(self._tracker, hooks)
+            if now.failed or now.is_recovering:
+                still_failing.append(hooks.namespec)
+        return tuple(tested), tuple(untested), tuple(still_failing)
 
     def last_output(self) -> str:
         """Return the end of the output of the process that has failed, or that is not ready."""
-        return self.output or next(map(self._output, self.unsettled()), "")
-
-    def describe(self) -> dict[str, Any]:
-        """Return the fields of an `UpdateBody` that give the current state of the processes."""
-        tracker = self._tracker
-        times_s = (condition(tracker, hooks).healthy_s for hooks in self._crashes)
-        rules = {hooks.namespec: tracker.instruction(hooks.namespec) for hooks in self._crashes}
-        here = (name for name, each in rules.items() if each.is_managed and not each.assigned_to)
-        return {
-            "healthy_s": round(min((s for s in times_s if s is not None), default=-1.0), 1),
-            "starting": list(self.unsettled().values()),
-            "jobs": [name for name in rules if rules[name].is_init_job and tracker.is_active(name)],
-            "down": [name for name in here if not tracker.is_active(name)],
-        }
+        return self._failure_output or next(map(self._output, self._unproven()), "")
 
     def _output(self, hooks: ProcessHooks) -> str:
         """Return the end of what a process has written to stdout and stderr since the update."""
@@ -186,3 +307,18 @@ class Trial:
                 text = log.read(OUTPUT_BYTES_MAX, offset, 0).text.strip("\n")
                 texts.append(text.split("\n", 1)[-1] if offset > start else text)
         return "\n".join(map(_without_repeats, filter(None, texts)))
+
+
+def _now_s() -> float:
+    return monotonic_ns() / 1e9
+
+
+def _run_time_s(hooks: ProcessHooks) -> float:
+    return float(hooks.process.laststop - hooks.process.laststart)
+
+
+def _without_repeats(output: str) -> str:
+    """Return the output of the last attempt to start, if all attempts wrote the same lines."""
+    lines = output.split("\n")
+    periods = (n for n in range(1, len(lines) // 2 + 1) if lines[n:] == lines[:-n])
+    return "\n".join(lines[-next(periods, len(lines)) :])

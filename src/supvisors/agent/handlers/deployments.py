@@ -1,0 +1,339 @@
+"""The commands that preview, begin, cancel and show a deployment (`supvisors cluster update`)."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import (
+    CheckedRules,
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    Survey,
+)
+from supvisors.agent.handlers.remote import checked
+from supvisors.agent.handlers.rules_update import check_sections, describe_rules
+from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody, StepBody
+from supvisors.core.deployment.machine import Progress
+from supvisors.core.deployment.submission import Relation, relation_to
+from supvisors.core.explain.deployments import summary
+from supvisors.core.protocol.inputs import MasterRequest, RemoteQuery
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.records import NAMES_STORED_MAX, DefinitionChange, Deployment, HostStep
+from supvisors.domain.deployments import DeploymentState, StepState
+from supvisors.domain.model import AddressState
+
+_DIGEST_LENGTH: Final = 16
+#: The limit of each time that a command may set.
+_SECONDS_MAX: Final = 7 * 86_400
+#: The release that cannot read the records of a deployment.
+_INCOMPATIBLE_VERSION: Final = "3.0.0b1"
+
+
+@dataclass(frozen=True)
+class _Readings:
+    """What the hosts have found in their files.
+
+    Attributes:
+        steps: those that the master would store for `results`.
+        problems: by host, why it has no result.
+        skipped: by host, why it was not asked.
+    """
+
+    results: dict[str, RereadBody]
+    steps: list[HostStep]
+    problems: dict[str, str]
+    skipped: dict[str, str]
+
+    @property
+    def digest(self) -> str:
+        """Identifies the files of all hosts."""
+        digests = sorted((host, each["digest"]) for host, each in self.results.items())
+        return hashlib.sha256(ascii(digests).encode()).hexdigest()[:_DIGEST_LENGTH]
+
+
+def preview_deployment(context: CommandContext, hosts: str, without: str) -> Survey:
+    """Make the hosts reread their files, and return what a deployment would change."""
+
+    def describe(context: CommandContext, readings: _Readings) -> PreviewBody:
+        latest = _latest(context)
+        relation = relation_to(latest, readings.steps)
+        rules = None if readings.problems else _check_rules(context, readings)
+        running = latest.deployment.number if latest and relation is not Relation.FOLLOWS else 0
+
+        return PreviewBody(
+            hosts=readings.results,
+            problems=readings.problems,
+            skipped=readings.skipped,
+            rules=describe_rules(context, rules) if rules is not None else [],
+            digest=readings.digest,
+            running=running,
+            relation=relation.name.lower(),
+        )
+
+    return _read_files(context, hosts, without, describe)
+
+
+def begin_deployment(
+    context: CommandContext,
+    hosts: str,
+    without: str,
+    at_a_time: int,
+    timeout: int,
+    healthy_time: int,
+    revert: bool,
+    digest: str,
+) -> Survey:
+    """Make the hosts reread their files, and have the master deploy the changes."""
+    _check_range("at_a_time", at_a_time, 1)
+    _check_range("timeout", timeout, 1)
+    _check_range("healthy_time", healthy_time, 0)
+    lookup.check_master(context.view)
+    _check_directors(context)
+
+    def submit(context: CommandContext, readings: _Readings) -> Deferred[int]:
+        if readings.problems:
+            host, problem = next(iter(readings.problems.items()))
+            raise CommandRejectedError("FAILED", f"nothing was updated. On {host}: {problem}")
+        if digest and digest != readings.digest:
+            raise CommandRejectedError(
+                "FAILED",
+                "nothing was updated, because the files have changed since the preview. Hint: run "
+                "the update again",
+            )
+
+        rules = _check_rules(context, readings)
+        deployment = Deployment(
+            groups=rules.changed_groups if rules is not None else (),
+            at_a_time=at_a_time,
+            timeout_s=timeout,
+            healthy_time_s=healthy_time,
+            reverts=revert,
+            previous_rules=(rules.previous_sections,) if rules is not None else (),
+        )
+        request = Request(
+            "begin_deployment",
+            rules=rules.record if rules is not None else None,
+            replaces=rules.replaces if rules is not None else None,
+            deployment=deployment,
+            steps=tuple(readings.steps),
+        )
+        return _send(request)
+
+    return _read_files(context, hosts, without, submit)
+
+
+def cancel_deployment(context: CommandContext) -> Deferred[int]:
+    """Have the master revert the deployment that is running."""
+    lookup.check_master(context.view)
+    return _send(Request("cancel_deployment"))
+
+
+def get_deployment(context: CommandContext, number: int) -> DeploymentBody:
+    """Return the record of a deployment, or of the latest one if `number` is 0."""
+    deployments = context.view.deployments
+    for progress in reversed(deployments):
+        if number in (0, progress.deployment.number):
+            return deployment_body(progress)
+
+    if not deployments:
+        raise CommandRejectedError("BAD_NAME", "the cluster has no record of an update")
+    kept = ", ".join(str(each.deployment.number) for each in deployments)
+    text = f"the cluster has no record of update {number}. Hint: it keeps those of {kept}"
+    raise CommandRejectedError("BAD_NAME", text)
+
+
+def deployment_body(progress: Progress) -> DeploymentBody:
+    """Return what the role `watch` may see of a deployment: neither digests nor rule options."""
+    deployment = progress.deployment
+    return DeploymentBody(
+        number=deployment.number,
+        state=deployment.state.value,
+        has_ended=deployment.state.has_ended,
+        summary=summary(progress),
+        groups=list(deployment.groups),
+        operator=deployment.operator,
+        issued_at=deployment.issued_at,
+        began_at=deployment.began_s,
+        ended_at=deployment.ended_s,
+        at_a_time=deployment.at_a_time,
+        timeout=deployment.timeout_s,
+        healthy_time=deployment.healthy_time_s,
+        revert=deployment.reverts,
+        waiting_for=deployment.waiting_for,
+        overdue=deployment.is_overdue,
+        reason=deployment.reason,
+        failed_on=deployment.failed_on,
+        cancelled=deployment.is_cancelled,
+        untested=list(deployment.untested),
+        still_failing=list(deployment.still_failing),
+        hosts=[
+            StepBody(
+                address_name=step.host,
+                state=step.state.value,
+                detail=step.detail,
+                failure=step.failure,
+            )
+            for step in progress.steps.values()
+        ],
+    )
+
+
+def _send(request: Request) -> Deferred[int]:
+    """Send a request to the master, whose result is the number of the deployment or ''."""
+    return Deferred(
+        lambda request_id: MasterRequest(request_id, request, wait=False),
+        lambda number: int(number) if number.isdecimal() else 0,
+    )
+
+
+def _latest(context: CommandContext) -> Progress | None:
+    deployments = context.view.deployments
+    return deployments[-1] if deployments else None
+
+
+def _check_range(name: str, value: int, minimum: int) -> None:
+    if not minimum <= value <= _SECONDS_MAX:
+        text = f"invalid {name} {value}: it must be from {minimum} to {_SECONDS_MAX}"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
+
+
+def _check_directors(context: CommandContext) -> None:
+    """Reject a deployment whose records would keep a director from following the table."""
+    view = context.view
+    for host, version in view.versions:
+        if version == _INCOMPATIBLE_VERSION and host in (view.directors or (host,)):
+            raise CommandRejectedError(
+                "FAILED",
+                f"nothing was updated, because the agent of {host} runs Supvisors {version}. Hint: "
+                "upgrade all hosts first; see 'supvisors cluster versions'",
+            )
+
+
+def _check_rules(context: CommandContext, readings: _Readings) -> CheckedRules | None:
+    texts = {host: each["rules"] for host, each in readings.results.items() if each["rules"]}
+    return check_sections(context, texts) if texts else None
+
+
+# --- reading the hosts' files ------------------------------------------------------------------
+
+
+def _read_files(
+    context: CommandContext,
+    hosts: str,
+    without: str,
+    proceed: Callable[[CommandContext, _Readings], object],
+) -> Survey:
+    """Make the chosen hosts reread their files, and call `proceed` with the results."""
+    named = hosts.replace(",", " ").split()
+    excluded = without.replace(",", " ").split()
+    for name in (*named, *excluded):
+        lookup.check_address(context.addresses, name)
+
+    everyone = [each.address_name for each in context.addresses]
+    chosen = [name for name in everyone if name in (named or everyone) and name not in excluded]
+    skipped = {} if named else {n: why for n, why in _known_to_be_away(context) if n in chosen}
+
+    def collect(
+        context: CommandContext, results: Mapping[str, str], errors: Mapping[str, str]
+    ) -> object:
+        return proceed(context, _decoded(context, results, errors, skipped))
+
+    queries = {
+        name: partial(RemoteQuery, action="reread", address=name, namespec="", argument="")
+        for name in chosen
+        if name not in skipped
+    }
+    return Survey(queries, collect)
+
+
+def _known_to_be_away(context: CommandContext) -> list[tuple[str, str]]:
+    """Return the hosts whose silence is no surprise to the operator, each with the reason."""
+    view = context.view
+    away = {each.address_name for each in view.addresses if each.state is not AddressState.RUNNING}
+    found = [
+        (each.address, "the host is marked as absent")
+        for each in view.absences
+        if each.absent and each.address in away
+    ]
+
+    # A host that was lost during an update must not block its repair.
+    latest = _latest(context)
+    if latest is not None and latest.deployment.state is not DeploymentState.SUCCEEDED:
+        for step in latest.steps.values():
+            is_lost = step.state is StepState.SKIPPED or not latest.deployment.state.has_ended
+            if is_lost and not step.is_closed and step.host in away:
+                found.append((step.host, f"it was lost during update {step.number}"))
+    return found
+
+
+def _decoded(
+    context: CommandContext,
+    results: Mapping[str, str],
+    errors: Mapping[str, str],
+    skipped: dict[str, str],
+) -> _Readings:
+    bodies = {}
+    changes = {}
+    problems = dict(errors)
+    for host, result in results.items():
+        try:
+            body = checked(host, RereadBody, result)
+            changes[host] = _changes_in(host, body)
+        except CommandRejectedError as error:
+            problems[host] = error.text
+        else:
+            bodies[host] = body
+
+    were_failing = _were_failing(context, bodies)
+    steps = [
+        HostStep(0, host, body["digest"][:_DIGEST_LENGTH], changes[host], were_failing[host])
+        for host, body in bodies.items()
+    ]
+    return _Readings(bodies, steps, problems, skipped)
+
+
+def _changes_in(host: str, body: RereadBody) -> tuple[DefinitionChange, ...]:
+    """Return a host's changes. They are validated, because the table will contain them."""
+    try:
+        found = [
+            {"group": name, "old": old, "new": new}
+            for name, (old, new) in body["definitions"].items()
+        ]
+        return msgspec.convert(found, tuple[DefinitionChange, ...])
+    except (msgspec.ValidationError, ValueError) as error:
+        raise CommandRejectedError("FAILED", f"the response from {host} is invalid") from error
+
+
+def _were_failing(
+    context: CommandContext, bodies: Mapping[str, RereadBody]
+) -> dict[str, tuple[str, ...]]:
+    """Return, by host, the programs whose failure would be no deterioration."""
+    failing = {name for each in bodies.values() for name in each["failing"]}
+
+    # A release that changes only what is broken is a repair, which must work.
+    is_repair = not any(
+        each["new"] or {*each["restarts"], *each["rechecks"]} - set(each["failing"])
+        for each in bodies.values()
+    )
+    if is_repair:
+        return dict.fromkeys(bodies, ())
+
+    # A single program may move during the deployment, whereas a replica fails on its own host.
+    moving = set()
+    for namespec in failing:
+        group, _, name = namespec.partition(":")
+        if context.rules.is_managed(group) and context.rules.process(group, name).single:
+            moving.add(namespec)
+
+    return {
+        host: tuple(sorted(moving.union(each["failing"]))[:NAMES_STORED_MAX])
+        for host, each in bodies.items()
+    }

@@ -1,0 +1,267 @@
+"""`supvisors cluster update`, which shows a preview, begins a deployment and follows it.
+
+Nothing is changed unless all hosts have responded to the preview.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import Annotated, Final
+
+import typer
+
+from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody
+from supvisors.api.table import DEPLOYMENT_TIMEOUT_S, HEALTHY_TIME_S
+from supvisors.cli.commands.control import HealthyTimeOption
+from supvisors.cli.commands.fleet import OnlyArgument, WithoutOption
+from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
+from supvisors.cli.remote import all_hosts, server
+from supvisors.cli.remote.all_hosts import HostResponses
+from supvisors.cli.remote.deployment import ATTACH_HINT, Follower, error_of, outcome
+from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
+from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import AgentClient
+from supvisors.domain.deployments import DeploymentState
+from supvisors.text.plain_text import printable
+
+_KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
+#: The warnings that the result of a deployment repeats.
+_STANDBY_WARNINGS: Final = ("host_outdated", "host_unfit")
+
+
+def update(
+    only: OnlyArgument = None,
+    without: WithoutOption = None,
+    rolling: Annotated[
+        int, typer.Option("--rolling", metavar="K", min=1, help="Update K hosts at a time.")
+    ] = 1,
+    timeout_s: Annotated[
+        int,
+        typer.Option(
+            "--timeout",
+            metavar="SECONDS",
+            min=1,
+            help="How long to wait for each host to update. --healthy-time is added to this limit.",
+        ),
+    ] = DEPLOYMENT_TIMEOUT_S,
+    healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
+    no_revert: Annotated[
+        bool, typer.Option("--no-revert", help="Keep the new definitions if they fail.")
+    ] = False,
+    cancel: Annotated[
+        bool, typer.Option("--cancel", help="Revert the update that is running.")
+    ] = False,
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> int:
+    """Load changed configuration files on each host in turn, and revert them if they fail.
+
+    Each supervisord rereads its configuration. The command shows which processes will restart, and
+    asks for confirmation. Unchanged programs keep running. Nothing changes if a host does not
+    respond or has an invalid configuration.
+
+    The hosts that run a changed program are updated first, and the standbys last. On each, the
+    changed programs must pass their checks and work for --healthy-time. Otherwise all hosts return
+    to their previous definitions. Your files, code and data are never changed.
+
+    The cluster carries out the update, so it goes on if you interrupt this command. Repeat the
+    command to follow it again.
+    """
+    if cancel and (only or without or dry_run):
+        raise typer.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
+
+    agent = server.connect(conf)
+    log = _silent if as_json else _print_line
+    if cancel:
+        return _cancel(agent, log, as_json=as_json)
+
+    named = ",".join(only or ())
+    excluded = ",".join(without or ())
+    with waiting_for("the hosts to read their files"):
+        preview = agent.preview_deployment(hosts=named, without=excluded)
+
+    if dry_run or not as_json:
+        _print_preview(agent, preview, as_json=as_json)
+    if dry_run:
+        return FAILURE if preview["problems"] else SUCCESS
+
+    def begin() -> int:
+        if preview["relation"] == "attaches":
+            return preview["running"]
+        _confirm(preview, is_confirmed=yes, as_json=as_json)
+        return agent.begin_deployment(
+            hosts=named,
+            without=excluded,
+            at_a_time=rolling,
+            timeout=timeout_s,
+            healthy_time=healthy_time_s,
+            revert=not no_revert,
+            digest=preview["digest"],
+        )
+
+    record = _follow(agent, begin, log, _as_json(preview) if as_json else None)
+    if record is None:
+        return SUCCESS
+
+    if preview["rules"] and record["has_ended"]:
+        log("rules: reverted" if record["state"] == DeploymentState.REVERTED else "rules: updated")
+    _report_success(agent, record, log)
+    if error := error_of(record):
+        raise error
+
+    _suggest_spreading(agent, preview, log)
+    return SUCCESS
+
+
+def _cancel(agent: AgentClient, log: Callable[[str], None], *, as_json: bool) -> int:
+    record = _follow(agent, agent.cancel_deployment, log, {} if as_json else None)
+    assert record is not None, "the master rejects the request if no update is running"
+
+    if record["state"] != DeploymentState.REVERTED and (error := error_of(record)):
+        raise error
+    log(f"{record['summary']}. Restore the files, or a restart of supervisord will load them")
+    return SUCCESS
+
+
+def _follow(
+    agent: AgentClient,
+    begin: Callable[[], int],
+    log: Callable[[str], None],
+    json_keys: dict[str, object] | None,
+) -> DeploymentBody | None:
+    """Begin a deployment, and return its final record, or None if there was nothing to change.
+
+    Args:
+        begin: returns the number of the deployment, or 0.
+        json_keys: with `--json`, what to print beside the result, even after an error.
+    """
+    number = 0
+    follower = Follower(agent, 0, log)
+    try:
+        number = begin()
+        if not number:
+            return None
+        follower = Follower(agent, number, log)
+        return follower.follow()
+    except KeyboardInterrupt:
+        if not number:
+            raise
+        raise CommandError(f"update {number} goes on without this command", ATTACH_HINT) from None
+    finally:
+        if json_keys is not None:
+            _print_json({**json_keys, **outcome(follower.record, follower.output)})
+
+
+def _confirm(preview: PreviewBody, *, is_confirmed: bool, as_json: bool) -> None:
+    if problems := preview["problems"]:
+        raise CommandError(
+            f"nothing was updated due to errors on {all_hosts.names(list(problems))}",
+            f"fix them, or skip a host with --without {next(iter(problems))}",
+        )
+
+    # The master rejects a command that conflicts with a running update, and names that one.
+    has_changes = preview["rules"] or any(each["definitions"] for each in preview["hosts"].values())
+    if is_confirmed or not has_changes or preview["relation"] == "conflicts":
+        return
+    if as_json:
+        raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
+    ask_user("These changes will be applied.")
+
+
+# --- output ------------------------------------------------------------------------------------
+
+
+def _silent(_line: str) -> None:
+    """Print nothing, because standard output has JSON."""
+
+
+def _print_line(line: str) -> None:
+    with suppress_broken_pipe():
+        print(printable(line), flush=True)
+
+
+def _print_json(body: dict[str, object]) -> None:
+    with suppress_broken_pipe():
+        print(json.dumps(body))
+
+
+def _as_json(preview: PreviewBody) -> dict[str, object]:
+    return {**preview, "absent": list(preview["skipped"])}
+
+
+def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -> None:
+    if as_json:
+        _print_json(_as_json(preview))
+        return
+
+    running = preview["running"]
+    if preview["relation"] == "attaches":
+        _print_line(f"update {running} is already running with these files")
+        return
+
+    with suppress_broken_pipe():
+        all_hosts.print_grouped({n: _change_lines(each) for n, each in preview["hosts"].items()})
+        all_hosts.print_missing(HostResponses[RereadBody](problems=preview["problems"]))
+        skipped = preview["skipped"].items()
+        all_hosts.print_grouped({name: [f"skipped, because {why}"] for name, why in skipped})
+        if preview["rules"]:
+            all_hosts.print_grouped({"rules": preview["rules"]})
+
+    if preview["relation"] == "replaces":
+        _print_line(f"this replaces update {running}, which has not ended")
+    if preview["relation"] == "conflicts":
+        _print_line(f"update {running} is running with other files")
+
+    # Otherwise the result names them, if the deployment has left them outdated.
+    if not any(each["definitions"] for each in preview["hosts"].values()):
+        _print_standby_warnings(agent, _print_line)
+
+
+def _change_lines(changes: RereadBody) -> Iterator[str]:
+    lines = [f"{kind}: {', '.join(changes[kind])}" for kind in _KINDS if changes[kind]]
+    if changes["rechecks"]:
+        lines.append(f"new checks, without a restart: {', '.join(changes['rechecks'])}")
+
+    yield from lines or ["no group to update"]
+    yield from changes["notes"]
+
+
+def _report_success(agent: AgentClient, record: DeploymentBody, log: Callable[[str], None]) -> None:
+    if record["state"] != DeploymentState.SUCCEEDED:
+        return
+
+    if not record["still_failing"]:
+        log(record["summary"])
+    if untested := record["untested"]:
+        log(f"not tested, because they are not running: {all_hosts.names(untested)}")
+    _print_standby_warnings(agent, log)
+
+
+def _print_standby_warnings(agent: AgentClient, log: Callable[[str], None]) -> None:
+    with suppress(CommandError):  # it must not change the exit status
+        summary = agent.get_summary()
+        for text, details in zip(summary["warnings"], summary["warning_details"], strict=False):
+            if details["code"] in _STANDBY_WARNINGS:
+                log(f"warning: {text}")
+
+
+def _suggest_spreading(
+    agent: AgentClient, preview: PreviewBody, log: Callable[[str], None]
+) -> None:
+    """Name the command that spreads a new group, which starts on the first host that adds it."""
+    added = Counter(group for each in preview["hosts"].values() for group in each["added"])
+    for group in (name for name in added if added[name] > 1):
+        with suppress(CommandError):  # the update has succeeded
+            is_spread = agent.get_application_rules(group)["failover"] == "spread"
+            if is_spread and len(agent.get_process_info(f"{group}:*")) > 1:
+                command = f"restart {shlex.quote(group)} --rolling 1 --strategy LESS_LOADED"
+                log(f"to spread {group} over the hosts, run: supvisors {command}")

@@ -1,0 +1,396 @@
+"""The state machine of a deployment, as pure functions of its records and the hosts' reports.
+
+    RUNNING ──▶ CONFIRMING ──▶ SUCCEEDED
+       │             │
+       ├─────────────┴──▶ REVERTING ──▶ REVERTED
+       └──▶ FAILED (with --no-revert)
+
+`advance` returns the next records, and `action_for` the command that a committed record implies.
+Neither remembers anything, so a new master continues a deployment by asking the hosts again.
+
+A *batch* is a set of hosts that load the release side by side. A host is *idle* if loading the
+release starts and stops nothing there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Set
+from dataclasses import dataclass, field
+from typing import Final
+
+from supvisors.core.protocol.records import NAMES_STORED_MAX, Deployment, HostStep
+from supvisors.domain.deployments import DeploymentState, StepAction, StepReport, StepState
+from supvisors.domain.immutable import replace
+
+#: How long a program may be down after the last host. This exceeds the longest back-off.
+DOWN_TIMEOUT_S: Final = 35
+
+#: The states through which a host passes. The record of a step never goes back in this list.
+_FORWARD: Final = (
+    StepState.PENDING,
+    StepState.LOADING,
+    StepState.STARTING,
+    StepState.TESTING,
+    StepState.PASSED,
+    StepState.CONFIRMED,
+)
+UNDER_TEST: Final = frozenset({StepState.LOADING, StepState.STARTING, StepState.TESTING})
+_HAS_PASSED: Final = frozenset({StepState.PASSED, StepState.CONFIRMED})
+#: The states of a host that may have the release's definitions.
+_HAS_RELEASE: Final = UNDER_TEST | _HAS_PASSED | {StepState.FAILED}
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """What the master knows about a deployment, apart from its records.
+
+    Attributes:
+        reports: by host, the latest response to the action that its step implies now.
+        away: by host, why it cannot take part, such as "it is down".
+        replicating: the pending hosts on which a program that the release adds would start.
+        unruled: the hosts that do not use the release's rules yet.
+        with_release: after a failure, the hosts that have the release's definitions loaded.
+        pending_start: a phrase such as "shop:web to start" while the master has yet to start a
+            program of the changed groups, otherwise ''.
+        down: describes a program of these groups that is down and was not before, or is ''.
+        unmet: describes a working program that could not start again after a restart, or is ''.
+        unchanged_s: for how long neither the deployment nor a step has changed its state.
+    """
+
+    reports: Mapping[str, StepReport] = field(default_factory=dict)
+    away: Mapping[str, str] = field(default_factory=dict)
+    replicating: Set[str] = frozenset()
+    unruled: Set[str] = frozenset()
+    with_release: Set[str] = frozenset()
+    pending_start: str = ""
+    down: str = ""
+    unmet: str = ""
+    unchanged_s: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The records of one deployment. `steps` has them by host, in the order of the hosts."""
+
+    deployment: Deployment
+    steps: Mapping[str, HostStep]
+
+    def in_state(self, *states: StepState) -> list[HostStep]:
+        """Return the steps that are in one of these states."""
+        return [step for step in self.steps.values() if step.state in states]
+
+    def with_steps(self, changed: Iterable[HostStep]) -> Progress:
+        """Return the records after some steps have changed."""
+        return Progress(self.deployment, {**self.steps, **{step.host: step for step in changed}})
+
+    def with_deployment(self, deployment: Deployment) -> Progress:
+        return Progress(deployment, self.steps)
+
+
+def action_for(deployment: Deployment, step: HostStep) -> StepAction | None:
+    """Return what a host must be asked to do, or None if it needs no command now."""
+    state = deployment.state
+    if step.is_closed:
+        return None
+
+    if state in (DeploymentState.SUCCEEDED, DeploymentState.FAILED):
+        return StepAction.KEEP
+
+    if state in (DeploymentState.RUNNING, DeploymentState.CONFIRMING):
+        return _forward_action(state, step)
+
+    # The replicas that have the release keep serving until it is their turn.
+    if state is DeploymentState.REVERTING and step.state in _HAS_RELEASE:
+        return None
+
+    # This includes the hosts that had not begun, and those that were away during the reversal.
+    return StepAction.REVERT
+
+
+def _forward_action(state: DeploymentState, step: HostStep) -> StepAction | None:
+    if step.state is StepState.SKIPPED and state is DeploymentState.CONFIRMING:
+        return None
+    if step.state in (StepState.PENDING, StepState.SKIPPED):
+        return StepAction.PREPARE
+    if state is DeploymentState.CONFIRMING:
+        return StepAction.CONFIRM
+    if step.state is StepState.LOADING and step.is_idle:
+        return StepAction.LOAD_IF_IDLE
+    return StepAction.LOAD
+
+
+def advance(progress: Progress, seen: Observation) -> Progress:
+    """Return the records of a deployment after the latest reports of its hosts."""
+    state = progress.deployment.state
+    if state is DeploymentState.REVERTING:
+        return _advance_reversal(progress, seen)
+    if state.has_ended:
+        return _close_steps(progress, seen)
+
+    open_steps = (step for step in progress.steps.values() if not step.is_closed)
+    progress = progress.with_steps(_followed(step, seen) for step in open_steps)
+
+    if failed := [step for step in progress.steps.values() if step.failure]:
+        return fail(progress, failed[0].failure, host=failed[0].host)
+    if state is DeploymentState.CONFIRMING:
+        return _advance_confirmation(progress, seen)
+    return _advance_rollout(progress, seen)
+
+
+def fail(progress: Progress, reason: str, *, host: str = "") -> Progress:
+    """Return the records with which a deployment begins its reversal, or ends without one."""
+    deployment = replace(
+        progress.deployment, reason=reason, failed_on=host, waiting_for="", is_overdue=False
+    )
+
+    # Nothing can be kept if no host has begun, but the rules must still be restored.
+    if not deployment.reverts and progress.in_state(*_HAS_RELEASE):
+        return progress.with_deployment(replace(deployment, state=DeploymentState.FAILED))
+    return progress.with_deployment(replace(deployment, state=DeploymentState.REVERTING))
+
+
+# --- the rollout -------------------------------------------------------------------------------
+
+
+def _followed(step: HostStep, seen: Observation) -> HostStep:
+    """Return a host's step after its latest report, while the deployment has not failed."""
+    if step.host in seen.away:
+        # A host that has confirmed the release keeps it.
+        if step.state is StepState.CONFIRMED:
+            return step
+        return replace(step, state=StepState.SKIPPED, detail=seen.away[step.host])
+
+    report = seen.reports.get(step.host)
+    if report is None:
+        return step
+
+    # Its files have changed since the preview, so it has loaded nothing.
+    if report.failure and report.state is StepState.PENDING:
+        return replace(step, state=StepState.PENDING, failure=report.failure, detail="")
+
+    if report.failure or report.state not in _FORWARD:
+        failure = report.failure or "the host has reverted the release"
+        return replace(step, state=StepState.FAILED, failure=failure, detail="")
+
+    # It has returned, or it has refused to load because it is no longer idle.
+    if step.state is StepState.SKIPPED or report.state is StepState.PENDING:
+        return replace(step, state=report.state, detail="", is_idle=False)
+
+    state = max(step.state, report.state, key=_FORWARD.index)
+    if state in _HAS_PASSED:
+        return replace(step, state=state, detail="")
+    return replace(step, state=state, detail=report.waiting_for or seen.pending_start)
+
+
+def _advance_rollout(progress: Progress, seen: Observation) -> Progress:
+    """Begin the next batch, once all hosts that have the release work."""
+    begun = progress.in_state(*UNDER_TEST, *_HAS_PASSED)
+    if unproven := [step for step in begun if not _is_passing(step, seen)]:
+        return _wait_for_hosts(progress, unproven, seen)
+
+    # After the loss of the host under test, the application fails over before a standby changes.
+    if seen.pending_start:
+        return _wait(progress, seen.pending_start, seen)
+
+    pending = progress.in_state(StepState.PENDING)
+    if not pending:
+        return _finish_rollout(progress, seen)
+
+    if silent := [step.host for step in pending if step.host not in seen.reports]:
+        return _wait(progress, f"a response from {silent[0]}", seen)
+    if unruled := [step.host for step in pending if step.host in seen.unruled]:
+        return _wait(progress, f"{unruled[0]} to use the new rules", seen)
+    if seen.unmet and not begun:
+        return fail(progress, seen.unmet)
+
+    batch = _next_batch(pending, progress.deployment.at_a_time, seen)
+    return _not_waiting(progress).with_steps(
+        replace(step, state=StepState.LOADING, is_idle=_is_idle(step.host, seen)) for step in batch
+    )
+
+
+def _is_passing(step: HostStep, seen: Observation) -> bool:
+    """Return whether a host passes now. A program may have started there since it first did."""
+    report = seen.reports.get(step.host)
+    return report is not None and report.state in _HAS_PASSED
+
+
+def _is_idle(host: str, seen: Observation) -> bool:
+    report = seen.reports[host]
+    return not report.restarts and not report.is_active and host not in seen.replicating
+
+
+def _next_batch(pending: list[HostStep], at_a_time: int, seen: Observation) -> list[HostStep]:
+    """Return the pending hosts that load the release next.
+
+    Init jobs come first, because later programs may run on other hosts. Broken hosts follow, so
+    that a failure costs no copy that works. The standbys are last, so that they can take over with
+    the previous release for as long as possible.
+    """
+
+    def rank(step: HostStep) -> tuple[bool, ...]:
+        report = seen.reports[step.host]
+        is_idle = _is_idle(step.host, seen)
+        return not report.has_init_jobs, not report.failing, not report.restarts, is_idle
+
+    first_rank = min(map(rank, pending))
+    equals = [step for step in pending if rank(step) == first_rank]
+    reports = [seen.reports[step.host] for step in equals]
+
+    if _is_idle(equals[0].host, seen):
+        return equals
+
+    # No changed program works on these hosts, and the repair of one may depend on another.
+    if all(report.failing and report.failing == report.restarts for report in reports):
+        return equals
+    return equals[:at_a_time]
+
+
+def _finish_rollout(progress: Progress, seen: Observation) -> Progress:
+    deployment = progress.deployment
+
+    # Only now must everything run, because a new program may need one that a later host adds.
+    if seen.down:
+        if seen.unchanged_s > min(deployment.timeout_s, DOWN_TIMEOUT_S):
+            return fail(progress, seen.down)
+        return _wait(progress, "the applications to recover", seen)
+
+    progress = _not_waiting(progress)
+    return progress.with_deployment(replace(progress.deployment, state=DeploymentState.CONFIRMING))
+
+
+def _advance_confirmation(progress: Progress, seen: Observation) -> Progress:
+    """End the deployment once no host can revert by itself any more."""
+    if unconfirmed := progress.in_state(*UNDER_TEST, StepState.PASSED):
+        return _wait_for_hosts(progress, unconfirmed, seen)
+
+    # A new master has yet to ask what they have tested.
+    confirmed = progress.in_state(StepState.CONFIRMED)
+    if any(step.host not in seen.reports and step.host not in seen.away for step in confirmed):
+        return progress
+
+    # All of its hosts were lost.
+    if not confirmed and (skipped := progress.in_state(StepState.SKIPPED)):
+        return fail(progress, skipped[0].detail, host=skipped[0].host)
+
+    reports = [seen.reports[step.host] for step in confirmed if step.host in seen.reports]
+    tested = {name for report in reports for name in report.tested}
+    untested = {name for report in reports for name in report.untested} - tested
+    still_failing = {name for report in reports for name in report.still_failing}
+
+    deployment = replace(
+        _not_waiting(progress).deployment,
+        state=DeploymentState.SUCCEEDED,
+        untested=tuple(sorted(untested)[:NAMES_STORED_MAX]),
+        still_failing=tuple(sorted(still_failing)[:NAMES_STORED_MAX]),
+    )
+    closed = (replace(step, is_closed=True) for step in confirmed)
+    return progress.with_deployment(deployment).with_steps(closed)
+
+
+# --- waiting -----------------------------------------------------------------------------------
+
+
+def _is_late(deployment: Deployment, seen: Observation) -> bool:
+    return seen.unchanged_s > deployment.timeout_s + deployment.healthy_time_s
+
+
+def _not_waiting(progress: Progress) -> Progress:
+    return progress.with_deployment(replace(progress.deployment, waiting_for="", is_overdue=False))
+
+
+def _wait(progress: Progress, waiting_for: str, seen: Observation) -> Progress:
+    """Wait between two batches, or fail if that has taken too long."""
+    deployment = progress.deployment
+    if _is_late(deployment, seen):
+        return fail(progress, f"--timeout expired while waiting for {waiting_for}")
+
+    # The short pauses of a healthy rollout are not worth a write for each batch.
+    if seen.unchanged_s < 1:
+        return progress
+    return progress.with_deployment(replace(deployment, waiting_for=waiting_for))
+
+
+def _wait_for_hosts(progress: Progress, steps: list[HostStep], seen: Observation) -> Progress:
+    """Wait until some hosts pass, or fail if that has taken too long."""
+    deployment = progress.deployment
+    if not _is_late(deployment, seen):
+        return _not_waiting(progress)
+
+    # A reversal would kill a long migration, and would not shorten a slow stop.
+    if _has_slow_host(steps, seen):
+        return progress.with_deployment(replace(deployment, is_overdue=True))
+
+    if deployment.is_overdue:
+        return _not_waiting(progress)
+
+    step = steps[0]
+    report = seen.reports.get(step.host)
+    waiting_for = (report and report.waiting_for) or seen.pending_start or "a response"
+    failure = f"--timeout expired while waiting for {waiting_for}"
+    failed = replace(step, state=StepState.FAILED, failure=failure, detail="")
+    return fail(progress.with_steps([failed]), failure, host=step.host)
+
+
+def _has_slow_host(steps: Iterable[HostStep], seen: Observation) -> bool:
+    reports = (seen.reports.get(step.host) for step in steps)
+    return any(report is not None and report.is_slow for report in reports)
+
+
+# --- the reversal ------------------------------------------------------------------------------
+
+
+def _advance_reversal(progress: Progress, seen: Observation) -> Progress:
+    """Revert the hosts in turn, so that the other replicas keep serving."""
+    deployment = progress.deployment
+    open_steps = [step for step in progress.steps.values() if not step.is_closed]
+    progress = progress.with_steps(_followed_back(deployment, step, seen) for step in open_steps)
+
+    # A host on which the release has failed serves nobody, and a standby must not take over with
+    # that release. Neither waits for its turn.
+    waiting = progress.in_state(*_HAS_RELEASE)
+    due = [step for step in waiting if step.state is StepState.FAILED or step.is_idle]
+    if not due and not progress.in_state(StepState.REVERTING):
+        due = waiting[: deployment.at_a_time]
+    progress = progress.with_steps(replace(each, state=StepState.REVERTING) for each in due)
+
+    if progress.in_state(StepState.REVERTING):
+        return progress
+    return progress.with_deployment(replace(deployment, state=DeploymentState.REVERTED))
+
+
+def _followed_back(deployment: Deployment, step: HostStep, seen: Observation) -> HostStep:
+    """Return a host's step after its latest report, during the reversal."""
+    if step.state not in (*_HAS_RELEASE, StepState.REVERTING):
+        return step
+    if step.host in seen.away:
+        return replace(step, state=StepState.SKIPPED, detail=seen.away[step.host])
+
+    report = seen.reports.get(step.host)
+    if report is None or step.state is not StepState.REVERTING:
+        return step
+    if report.state is StepState.REVERTED:
+        return replace(step, state=StepState.REVERTED, detail=report.revert_failure)
+
+    # The other hosts must not keep the failed release because this one does not recover.
+    waiting_for = report.waiting_for or seen.pending_start
+    if _is_late(deployment, seen) and not report.is_slow:
+        detail = f"--timeout expired while waiting for {waiting_for or 'the host'}"
+        return replace(step, state=StepState.REVERTED, detail=detail)
+    return replace(step, detail=waiting_for)
+
+
+# --- after the end -----------------------------------------------------------------------------
+
+
+def _close_steps(progress: Progress, seen: Observation) -> Progress:
+    """Close the steps of the hosts that know the result, and have nothing left of a failure."""
+    has_succeeded = progress.deployment.state is DeploymentState.SUCCEEDED
+    is_kept = progress.deployment.state is DeploymentState.FAILED
+
+    closed = []
+    for host, report in seen.reports.items():
+        is_restored = not report.has_other_files and host not in seen.with_release
+        if has_succeeded or (is_restored and (is_kept or report.state is StepState.REVERTED)):
+            closed.append(replace(progress.steps[host], is_closed=True))
+    return progress.with_steps(closed)

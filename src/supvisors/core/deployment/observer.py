@@ -1,0 +1,115 @@
+"""Derives what a deployment must wait for from the master's view of the programs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.protocol.records import CauseKind, Deployment, HostStep
+from supvisors.core.reconciler.model import FAILURES, Reason, SlotOutcome, State
+from supvisors.core.shared import Shared
+from supvisors.domain.deployments import StepReport
+from supvisors.domain.runs import Phase
+
+_STARTING: Final = frozenset({State.WAITING, State.STARTABLE, State.STARTING})
+_PREVENTED: Final = frozenset({State.BLOCKED, State.UNSCHEDULABLE})
+#: The starts that go on in any healthy application, such as that of a worker with a job limit.
+_ROUTINE_STARTS: Final = frozenset({CauseKind.AUTORESTART, CauseKind.SCHEDULE})
+
+
+class ProgramObserver:
+    """Answers a deployment's questions about the programs of the groups that it changes."""
+
+    def __init__(self, shared: Shared, control_loop: ControlLoop) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._control_loop = control_loop
+
+    def loaded_digests(self, host: str) -> dict[str, str]:
+        """Return the digest of each group's definition on a host, as it was last reported."""
+        address = self._addresses.get(host)
+        if address is None:
+            return {}
+        infos = (process.infos[address] for process in self._processes.known_to(address))
+        return {info.group: info.digest for info in infos}
+
+    def has_release(self, step: HostStep) -> bool:
+        """Return whether a host has loaded one of the new definitions of its step."""
+        loaded = self.loaded_digests(step.host)
+        return any(each.old != each.new == loaded.get(each.group, "") for each in step.changes)
+
+    def would_start(self, report: StepReport) -> bool:
+        """Return whether a program that a host adds starts there, wherever else it runs."""
+        for namespec in report.added:
+            is_managed = self._processes.rules.is_managed(namespec.partition(":")[0])
+            if not is_managed or not self._processes.program_rule(namespec).single:
+                return True
+        return False
+
+    def pending_start(self, groups: Iterable[str]) -> str:
+        """Return a phrase such as "shop:web to start" for a start that is due, or ''."""
+        for outcome in self._outcomes(groups):
+            status = outcome.status
+            run = outcome.slot.run
+            namespec = outcome.slot.namespec
+
+            if status.state in _STARTING and status.cause.kind not in _ROUTINE_STARTS:
+                return f"{namespec} to start"
+
+            # A new program may need one that a later host adds, but a stopped one must return.
+            is_owed = run is not None and run.phase is Phase.STOPPED_BY_UPDATE
+            if is_owed and status.state in _PREVENTED and not outcome.slot.is_excluded_replica:
+                return f"{namespec} to start again"
+
+            # Its host may be declared lost in a moment, and then it fails over.
+            if status.reason is Reason.HOST_UNREACHABLE and not outcome.slot.replica:
+                return f"{namespec} to fail over"
+        return ""
+
+    def down(self, groups: Iterable[str]) -> Iterator[SlotOutcome]:
+        """Yield the programs that should run and do not. The replicas of lost hosts are exempt."""
+        for outcome in self._outcomes(groups):
+            if outcome.status.state not in FAILURES or outcome.slot.rule.schedule:
+                continue
+            is_away = outcome.status.reason in (
+                Reason.HOST_LOST,
+                Reason.HOST_SHUT_DOWN,
+                Reason.HOST_UNREACHABLE,
+            )
+            if not (outcome.slot.replica and is_away):
+                yield outcome
+
+    def newly_down(self, deployment: Deployment) -> str:
+        """Describe a program that the deployment has left down, or return ''."""
+        for outcome in self.down(deployment.groups):
+            slot = outcome.slot
+
+            # An application does without a new optional program that fits nowhere yet.
+            is_missed = slot.rule.required or slot.run is not None
+            if is_missed and slot.namespec not in deployment.were_down:
+                return f"it has left {slot.namespec} down"
+        return ""
+
+    def unmet(self, reports: Mapping[str, StepReport]) -> str:
+        """Describe a working program that `requires` would keep from starting again, or return ''.
+
+        Args:
+            reports: those of all hosts, before any has loaded the release.
+        """
+        started = {name for each in reports.values() for name in (*each.restarts, *each.added)}
+        started |= {name.partition(":")[0] for name in started}
+        working = {
+            name for each in reports.values() for name in each.restarts if name not in each.failing
+        }
+
+        for name in sorted(working):
+            outcomes = self._control_loop.of_program(name).values()
+            entries = {each.entry for outcome in outcomes for each in outcome.slot.unmet}
+            if missing := entries - started:
+                return f"{name} could not start again while {min(missing)} is down"
+        return ""
+
+    def _outcomes(self, groups: Iterable[str]) -> Iterator[SlotOutcome]:
+        for group in groups:
+            yield from self._control_loop.of_application(group)

@@ -1,0 +1,144 @@
+"""Rereads Supervisor's configuration for an update, and describes what loading it would change."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+import supervisor.options
+from supervisor.options import ProcessGroupConfig
+from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
+from supervisor.states import SupervisorStates
+from supervisor.xmlrpc import Faults, RPCError
+
+from supvisors.plugin.config.definitions import DIGEST_LENGTH, digest_of, is_same
+from supvisors.plugin.config.rule_sections import check_sections_of, sections_of
+from supvisors.plugin.config.start_mode import start_mode_of
+from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
+from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.update.group_change import GroupChange
+from supvisors.plugin.update.trial import condition
+from supvisors.text.expansion import strict_expansion, without_environment
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
+
+PROBLEM_LENGTH_MAX: Final = 800
+#: The kinds of `GroupChange`, in the order in which `supervisorctl update` applies them.
+KINDS: Final = ("removed", "changed", "added")
+
+
+@dataclass(frozen=True)
+class Reading:
+    """The content of the configuration files at one moment.
+
+    Attributes:
+        configs: by name, the groups that the files define.
+        changes: those that differ from the loaded groups, except the one that has the agent.
+        digest: identifies `configs`. It does not depend on what is loaded, so a second command
+            recognises the files of an update that is under way.
+        facts: further fields for `HostMaintenance`, in the form of JSON.
+    """
+
+    configs: dict[str, ProcessGroupConfig]
+    changes: list[GroupChange]
+    digest: str
+    facts: dict[str, Any]
+
+
+def read_files(supervisord: Supervisor, runs: RunControl) -> Reading:
+    """Reread the configuration, as `supervisorctl reread` does.
+
+    Raises:
+        RPCError: it is invalid, or supervisord is shutting down.
+    """
+    options = supervisord.options
+    known_unread = {(each[0], each[3]) for each in options.supvisors_unread_options}
+    _reload_config(supervisord)
+
+    configs = {each.name: each for each in options.process_group_configs}
+    loaded = {name: group.config for name, group in supervisord.process_groups.items()}
+    found = [
+        GroupChange(supervisord, runs, name, configs.get(name))
+        for name in loaded | configs
+        if not is_same(loaded.get(name), configs.get(name))
+    ]
+
+    facts = {
+        "rules": json.dumps(options.supvisors_sections),
+        "checks": options.supvisors_check_sections,
+        "option_names": options.supvisors_option_names,
+        "unread": options.supvisors_unread_options,
+        "start_modes": {
+            name: {each.name: start_mode_of(each) for each in group.process_configs}
+            for name, group in configs.items()
+        },
+        "spared": [each.name for each in found if each.has_agent],
+        "options": options.supvisors.effective,
+    }
+
+    # The operator sees the result, and may discard the files. No warning must remain of them.
+    report_loaded_sections(supervisord)
+    options.supvisors_unread_options = [
+        each for each in options.supvisors_unread_options if (each[0], each[3]) in known_unread
+    ]
+
+    digests = sorted((name, digest_of(group)) for name, group in configs.items())
+    digest = hashlib.sha256(ascii(digests).encode()).hexdigest()[:DIGEST_LENGTH]
+    return Reading(configs, [each for each in found if not each.has_agent], digest, facts)
+
+
+def _reload_config(supervisord: Supervisor) -> None:
+    if supervisord.options.mood < SupervisorStates.RUNNING:
+        text = "supervisord is shutting down or reloading. Hint: try again later"
+        raise RPCError(Faults.SHUTDOWN_STATE, text)
+
+    try:
+        with strict_expansion(supervisor.options):
+            SupervisorNamespaceRPCInterface(supervisord).reloadConfig()
+    except RPCError as error:
+        message = without_environment(error.text.removeprefix("CANT_REREAD: "))
+        message = " ".join(message.split())[:PROBLEM_LENGTH_MAX]
+        hint = "correct the configuration; run 'supvisors cluster check' for details"
+        raise RPCError(Faults.CANT_REREAD, f"{message}. Hint: {hint}") from error
+
+
+def report_loaded_sections(supervisord: Supervisor) -> None:
+    """Make the agent compare the loaded rule options with the cluster's, and not those just read.
+
+    The deployment itself reports files that differ from the loaded definitions, once for all hosts.
+    """
+    loaded = [group.config for group in supervisord.process_groups.values()]
+    options = supervisord.options
+    options.supvisors_sections = {each.name: sections_of(each) for each in loaded}
+    options.supvisors_check_sections = {each.name: check_sections_of(each) for each in loaded}
+
+
+def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
+    """Return the fields of a `RereadBody` that the plugin knows, and `Reading.facts`."""
+    changes = reading.changes
+    members = [hooks for each in changes for hooks in hooks_in(each.group)]
+    return {
+        **{kind: [each.name for each in changes if each.kind == kind] for kind in KINDS},
+        "restarts": namespecs(hooks for each in changes for hooks in each.restarted),
+        "stops": namespecs(h for each in changes for h in set(each.alive) - set(each.restarted)),
+        "new": [name for each in changes for name in each.added],
+        "rechecks": namespecs(hooks for each in changes for hooks in each.rechecked),
+        "failing": namespecs(hooks for hooks in members if _has_failed(hooks, runs)),
+        "definitions": {each.name: [digest_of(each.old), digest_of(each.new)] for each in changes},
+        "digest": reading.digest,
+        **reading.facts,
+    }
+
+
+def _has_failed(hooks: ProcessHooks, runs: RunControl) -> bool:
+    found = condition(runs.tracker, hooks)
+    return bool(found.failed) or found.is_recovering
+
+
+def namespecs(processes: Iterable[ProcessHooks]) -> list[str]:
+    """Return the sorted namespecs of some processes."""
+    return sorted(hooks.namespec for hooks in processes)
