@@ -65,8 +65,8 @@ class _NoRules:
 NO_RULES: Final[RuleBook] = _NoRules()
 #: Returns the rules of a record, or None if they are invalid. It must be a pure function.
 RulesParser = Callable[[RulesRecord], RuleBook | None]
-#: Returns a record with the sections from `Deployment.previous_rules`, or None if those rules would
-#: be invalid. It must be a pure function.
+#: Returns a record in which encoded sections, such as `Deployment.previous_rules`, replace those of
+#: the same groups, or None if those rules would be invalid. It must be a pure function.
 RulesRestorer = Callable[[RulesRecord, Sequence[str]], RulesRecord | None]
 
 

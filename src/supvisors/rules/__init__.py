@@ -110,7 +110,8 @@ def parse_files(
             timeouts for the `self_fence` `auto`.
         more_errors: if the files have errors, it examines their valid part, so that the caller's
             own errors are reported in the same run.
-        sections: further rules from Supervisor's files. They are not part of `ClusterRules.text`.
+        sections: further rules from Supervisor's files. They are not part of `ClusterRules.text`,
+            and override the applications of the same names there.
 
     Raises:
         ConfigError: with all errors, sorted by file and line.
@@ -118,7 +119,7 @@ def parse_files(
     # Imported here, so that an agent without rules does not load the XML parser.
     from supvisors.rules import reader, rule_set
     from supvisors.rules.resolve import check_references, resolve
-    from supvisors.rules.sections import application_element
+    from supvisors.rules.sections import application_element, without_overridden
 
     name = ", ".join(files)
     diagnostics = Diagnostics(name)
@@ -132,7 +133,8 @@ def parse_files(
             resolve(reader.read(root, None, diagnostics), name, diagnostics)
         raise ConfigError(in_file_order((*error.problems, *diagnostics.problems))) from error
     more = (application_element(*each, diagnostics) for each in sections.items() if each[1])
-    root = replace(combined.root, children=(*combined.root.children, *more))
+    from_xml, overridden = without_overridden(combined.root, sections, diagnostics)
+    root = replace(combined.root, children=(*from_xml, *more))
     declarations = reader.read(root, addresses, diagnostics)
     check_references(declarations, diagnostics)
     rules = resolve(declarations, name, diagnostics)
@@ -146,7 +148,7 @@ def parse_files(
         raise ConfigError(in_file_order(problems), tuple(diagnostics.warnings))
     if settings is not None:
         rules = replace(rules, auto_fence_s=auto_s(settings))
-    return replace(rules, text=combined.text), tuple(diagnostics.warnings)
+    return replace(rules, text=combined.text, overridden=overridden), tuple(diagnostics.warnings)
 
 
 def combine_files(

@@ -31,8 +31,7 @@ def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
         new_programs = _programs(after)
         for label in sorted(old_programs | new_programs):
             if label in new_programs:
-                lines = _change(label, old_programs.get(label), new_programs[label])
-                yield from map(hide_url_secrets, lines)
+                yield from _change(label, old_programs.get(label), new_programs[label])
             else:
                 yield f"- {label}"
 
@@ -54,14 +53,26 @@ def _change(label: str, before: _Declared | None, after: _Declared) -> Iterator[
     new = _elements(after.rule)
     if before is None:
         values = ", ".join(f"{name} {new[name]}" for name in new if name in after.lines)
-        yield f"+ {label}: {values}" if values else f"+ {label}"
+        yield f"+ {label}: {hide_url_secrets(values)}" if values else f"+ {label}"
         return
     old = _elements(before.rule)
     if changed := [name for name in new if old[name] != new[name]]:
         names = [name for name in changed if name in before.lines or name in after.lines] or changed
-        yield f"~ {label}: " + ", ".join(f"{name} {old[name]} -> {new[name]}" for name in names)
+        yield f"~ {label}: " + ", ".join(_difference(name, old[name], new[name]) for name in names)
     elif before.rule != after.rule:
         yield f"~ {label}: the value of a header"
+
+
+def _difference(name: str, old: str, new: str) -> str:
+    """Describe a changed setting. The path of a URL is never shown, because it may have a token."""
+    text = f"{name} {hide_url_secrets(old)} -> {hide_url_secrets(new)}"
+
+    # The first word of a check is its target.
+    old_target = old.partition(" ")[0]
+    new_target = new.partition(" ")[0]
+    if old_target != new_target and hide_url_secrets(old_target) == hide_url_secrets(new_target):
+        text += " (the path or the credentials of the URL have changed)"
+    return text
 
 
 def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:

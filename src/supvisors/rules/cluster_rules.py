@@ -102,6 +102,7 @@ class ClusterRules:
         patterns: the `<application>` elements that have a pattern, by that pattern.
         text: one rules file that gives these rules on any host; see `rule_set.py`.
         auto_fence_s: what `application` and `process` return for the `self_fence` `auto`.
+        overridden: the applications in `text` that are ignored, because they have rule options.
     """
 
     file: str = ""
@@ -109,6 +110,7 @@ class ClusterRules:
     patterns: Mapping[str, ManagedApplication] = field(default_factory=dict)
     text: bytes = field(default=b"", repr=False, compare=False)
     auto_fence_s: int = DEFAULT_AUTO_S
+    overridden: frozenset[str] = field(default=frozenset(), compare=False)
 
     @property
     def declared(self) -> tuple[ManagedApplication, ...]:

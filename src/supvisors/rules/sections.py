@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from supvisors.domain.sections import Section
+from supvisors.domain.sections import GroupSections, Section
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.diagnostics import Diagnostics, OptionLine
 from supvisors.rules.document import Element
@@ -42,6 +42,29 @@ def application_element(
             children.append(Element("self_fence", address.line, {}, "auto", ()))
     line = OptionLine.in_file(own.file, own.line)
     return Element("application", line, {"name": name}, "", tuple(children))
+
+
+def without_overridden(
+    root: Element, sections: GroupSections, diagnostics: Diagnostics
+) -> tuple[list[Element], frozenset[str]]:
+    """Return the XML elements that apply, and the applications whose options override theirs.
+
+    The XML stays stored, so that it applies again if the change to options is reverted.
+    """
+    kept = []
+    overridden = set()
+    for element in root.children:
+        name = element.attributes.get("name", "")
+        if element.tag != "application" or not sections.get(name):
+            kept.append(element)
+            continue
+
+        overridden.add(name)
+        own = sections[name][0]
+        problem = f"this is ignored, because [{own.header}] in {own.file} has rule options"
+        hint = "Remove it, and run 'supvisors rules apply FILE'"
+        diagnostics.add_warning(element.line, f"application {name}", problem, hint)
+    return kept, frozenset(overridden)
 
 
 def option_elements(section: Section, diagnostics: Diagnostics) -> Iterator[Element]:

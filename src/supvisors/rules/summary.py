@@ -103,13 +103,9 @@ def _describe(
     if one_shots:
         text += f" An expected exit of {_listed(one_shots, 'or')} counts as a completion."
 
-    if not any(map(_has_check, programs.values())):
+    if not any(program.liveness for program in programs.values()):
         text += " Hint: give its main program a liveness check, so that a hang moves it too."
     return text
-
-
-def _has_check(program: ProcessRule) -> bool:
-    return bool(program.readiness or program.liveness)
 
 
 def _describe_colocated(name: str, programs: Mapping[str, ProcessRule]) -> str:
@@ -119,9 +115,11 @@ def _describe_colocated(name: str, programs: Mapping[str, ProcessRule]) -> str:
     optional = [key for key in restarted if not programs[key].required]
 
     faults = ["if its host fails"]
-    if checked := [key for key in required if _has_check(programs[key])]:
-        faults.append(f"if {_listed(checked, 'or')} fails its check")
-    if unchecked := [key for key in required if not _has_check(programs[key])]:
+
+    # A readiness check ends once it has passed, so it does not notice a later hang.
+    if checked := [key for key in required if programs[key].liveness]:
+        faults.append(f"if {_listed(checked, 'or')} fails its liveness check")
+    if unchecked := [key for key in required if not programs[key].liveness]:
         faults.append(f"if {_listed(unchecked, 'or')} keeps failing")
     if not required:
         faults.append("if none of its programs works")

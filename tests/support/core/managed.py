@@ -133,6 +133,7 @@ class ManagedCluster(Stage):
             options,
             rules=book,
             parse_rules=lambda record: self.books.get(record.digest),
+            restore_rules=lambda record, sections: replace(record, sections="".join(sections)),
             incarnation="1",
         )
         super().__init__(core, actors)

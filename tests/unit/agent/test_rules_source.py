@@ -111,3 +111,18 @@ def test_a_reversal_restores_the_rule_options_and_keeps_xml_rules_applied_meanwh
     assert rules.digest == restored.digest
     assert rules.process("db", "db").expected_loading == 10
     assert rules.process("web", "web_2").expected_loading == 5
+
+
+def test_only_a_deployment_changes_an_application_from_xml_to_options() -> None:
+    source = source_with_file("")
+    files = {"rack1": {"web": (Section("group:web", "web.conf", 1, {"failover": ("spread", 2)}),)}}
+    with pytest.raises(CommandRejectedError, match="cluster update"):
+        source.check_sections(files, {}, set(), is_adoption=True)
+
+    checked = source.check_sections(files, {}, set(), is_adoption=False)
+    assert checked is not None
+    assert checked.rules.application("web").failover
+
+    reverted = source.restore(checked.record, [checked.previous_sections])
+    assert reverted is not None
+    assert reverted.digest == checked.previous_digest

@@ -42,3 +42,13 @@ def test_new_rules_are_listed_as_written_without_their_defaults() -> None:
         "+ program shop:db: required false, expected_loading 5, liveness tcp=localhost:1 period=2, "
         "instances each, memory_limit 1GB",
     ]
+
+
+def test_a_new_path_of_a_check_is_noted_but_not_shown() -> None:
+    def with_path(path: str) -> ClusterRules:
+        web = f'<program name="web"><liveness http="http://localhost/{path}"/></program>'
+        return parsed(f'<application name="shop">{web}</application>')
+
+    (line,) = changes(with_path("health"), with_path("helth"))
+    assert line.endswith("(the path or the credentials of the URL have changed)")
+    assert "helth" not in line

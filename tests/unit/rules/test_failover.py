@@ -77,7 +77,7 @@ def test_summary_names_what_moves_an_application_and_recommends_a_missing_check(
     kinds = dict.fromkeys(("shop:web", "shop:worker", "shop:flower", "a:b"), ProgramKind.SERVER)
     checked = book(in_application(f'{TOGETHER}<program name="web"><liveness tcp="80"/></program>'))
     assert describe_moves(checked, kinds) == [
-        "shop moves if its host fails or if web fails its check. "
+        "shop moves if its host fails or if web fails its liveness check. "
         "flower and worker are restarted in place."
     ]
     kinds["shop:ip"] = ProgramKind.FLOATING_ADDRESS
@@ -86,6 +86,12 @@ def test_summary_names_what_moves_an_application_and_recommends_a_missing_check(
     assert "liveness check" in unchecked
     kinds["shop:web"] = kinds["shop:warmup"] = ProgramKind.ONE_SHOT
     assert "exit of warmup counts as a completion" in describe_moves(checked, kinds)[0]
+
+
+def test_summary_promises_no_move_for_a_readiness_check() -> None:
+    ready = book(in_application(f'{TOGETHER}<program name="web"><readiness tcp="80"/></program>'))
+    (text,) = describe_moves(ready, {"shop:web": ProgramKind.SERVER})
+    assert text.startswith("shop moves if its host fails or if web keeps failing. Hint: ")
 
 
 def test_explicit_distribution_overrides_together() -> None:

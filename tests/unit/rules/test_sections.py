@@ -123,9 +123,11 @@ def test_an_error_has_its_line_and_fix(text: str, facts: tuple[str, ...], tmp_pa
     assert_mentions(error.value, *facts)
 
 
-def test_an_application_cannot_have_rules_in_both_places(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match=r"shop.conf:1: .*r.xml, line 1"):
-        from_options(tmp_path, shop(), '<application name="shop"/>')
+def test_options_override_the_xml_rules_of_their_application(tmp_path: Path) -> None:
+    files = {"r.xml": b'<root><application name="shop"/></root>'}
+    rules, (warning,) = parse_files(files, None, sections=read(tmp_path, shop()).rule_sections)
+    assert rules.application("shop").failover
+    assert_mentions(str(warning), "r.xml:1", "ignored", "shop.conf")
 
 
 def test_a_service_cannot_require_a_scheduled_job(tmp_path: Path) -> None:

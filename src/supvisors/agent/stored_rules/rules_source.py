@@ -182,7 +182,9 @@ class RulesSource:
 
     def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate a rules file for this cluster, and compare it with the active rules."""
-        return self._check({file: text}, self.sections, processes)
+        checked = self._check({file: text}, self.sections, processes)
+        self._reject_new_overrides(checked)
+        return checked
 
     def check_sections(
         self,
@@ -216,6 +218,8 @@ class RulesSource:
         active = self._active()
         files = {active.file: active.text} if active.text else NO_XML
         checked = self._check(files, sections, {**processes, **{n: [*changed[n]] for n in changed}})
+        if is_adoption:
+            self._reject_new_overrides(checked)
 
         return replace(
             checked,
@@ -225,6 +229,17 @@ class RulesSource:
             changed_groups=tuple(sorted(differing)),
             previous_sections=StoredSections(previous).encode(),
         )
+
+    def _reject_new_overrides(self, checked: CheckedRules) -> None:
+        """Let only a deployment replace XML rules with options, because only that is tested."""
+        assert isinstance(checked.rules, ClusterRules), "`_check` has parsed them"
+        if names := checked.rules.overridden - self._active().overridden:
+            raise CommandRejectedError(
+                "INCORRECT_PARAMETERS",
+                f"the rules were not changed, because {min(names)} would have rules both in "
+                f"{checked.record.file} and as options in Supervisor's files. Hint: remove one of "
+                "them, or run 'supvisors cluster update' to change from XML to options",
+            )
 
     def describe_starts(
         self, written: GroupSections, modes: StartModes, changed: set[str]
@@ -309,6 +324,7 @@ class RulesSource:
             raise CommandRejectedError("FAILED", problem) from error
 
         checked = self._check(files, self.sections, processes)
+        self._reject_new_overrides(checked)
         if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
             problem = (
                 f"the rules were not changed, because {' '.join(files)} on {host} is older than "

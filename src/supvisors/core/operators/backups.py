@@ -35,7 +35,7 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.core.reconciler.model import HostState, Reason, SlotOutcome, State
 from supvisors.core.reconciler.runs import is_operator_stop
-from supvisors.core.rulebook import RuleBook, is_automatic
+from supvisors.core.rulebook import RuleBook, RulesRestorer, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
 from supvisors.domain.model import AddressState, RunningFailureStrategy, Topology
@@ -87,7 +87,9 @@ class Backups:
         rules: ActiveRules,
         slots: Slots,
         control_loop: ControlLoop,
+        restore_rules: RulesRestorer,
     ) -> None:
+        self._restore_rules = restore_rules
         self._addresses = shared.addresses
         self._processes = shared.processes
         self._reports = shared.reports
@@ -238,6 +240,14 @@ class Backups:
         latest = self._table.get(RulesRecord().key)
         if saved is None:
             return self._processes.rules
+
+        # After the loss of all state, the directors have adopted the rule options of their files.
+        # Those are newer than the backup's, but nobody has applied XML rules since.
+        if isinstance(latest, RulesRecord) and saved.applied_ns and not latest.applied_ns:
+            combined = self._restore_rules(saved, [latest.sections])
+            if combined is not None:
+                saved = replace(combined, timestamp=max(saved.timestamp, latest.timestamp + 1))
+
         if isinstance(latest, RulesRecord) and latest.timestamp >= saved.timestamp:
             if latest.digest != saved.digest:
                 plan.skipped.append(f"the rules {saved.digest}: newer rules were applied since")

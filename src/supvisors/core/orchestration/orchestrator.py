@@ -169,6 +169,7 @@ class Orchestrator:
             rules=rules,
             slots=self.slots,
             control_loop=self.control_loop,
+            restore_rules=restore_rules,
         )
         self._forwarder = RequestForwarder(
             shared,

@@ -148,3 +148,19 @@ def test_restored_rules_do_not_start_a_program_that_was_running_on_a_lost_host()
     response = cluster.response(99)
     assert response is not None
     assert "beta" in response.text
+
+
+@pytest.mark.parametrize(("applied_ns", "digest"), [(0, "backup"), (2, "current")])
+def test_adopted_rule_options_do_not_prevent_the_restore_of_xml_rules(
+    applied_ns: int, digest: str
+) -> None:
+    cluster = rebuilt()
+    cluster.books = dict.fromkeys(("backup", "current"), cluster.core.rules)
+    current = RulesRecord(2 * OLD_NS, digest="current", applied_ns=applied_ns, sections="adopted")
+    restore(cluster, rules=current)
+
+    restore(cluster, rules=RulesRecord(OLD_NS, digest="backup", applied_ns=1, sections="old"))
+
+    stored = cluster.core.table.get(current.key)
+    assert isinstance(stored, RulesRecord)
+    assert (stored.digest, stored.sections) == (digest, "adopted")
