@@ -58,8 +58,10 @@ class ProgramObserver:
                 return f"{namespec} to start"
 
             # A new program may need one that a later host adds, but a stopped one must return.
+            # If its host was lost, it may fit on a standby only when that has the release too.
             is_owed = run is not None and run.phase is Phase.STOPPED_BY_UPDATE
-            if is_owed and status.state in _PREVENTED and not outcome.slot.is_excluded_replica:
+            is_pinned = bool(outcome.slot.update) and not outcome.slot.is_excluded_replica
+            if is_owed and is_pinned and status.state in _PREVENTED:
                 return f"{namespec} to start again"
 
             # Its host may be declared lost in a moment, and then it fails over.
@@ -104,8 +106,9 @@ class ProgramObserver:
         }
 
         for name in sorted(working):
-            outcomes = self._control_loop.of_program(name).values()
-            entries = {each.entry for outcome in outcomes for each in outcome.slot.unmet}
+            # An outcome lacks the entries that only the new release has.
+            keys = [each.slot.key for each in self._control_loop.of_program(name).values()]
+            entries = {each.entry for key in keys for each in self._control_loop.slot(key).unmet}
             if missing := entries - started:
                 return f"{name} could not start again while {min(missing)} is down"
         return ""

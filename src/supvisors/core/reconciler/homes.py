@@ -218,8 +218,12 @@ class Homes:
                 continue
             if slot.desired.is_unwanted or not self._is_needed(slot, defined_pools):
                 omitted.add(slot.namespec)
-            elif is_of_other_release(slot, self._slots, hosts):
-                omitted.add(slot.namespec)  # a standby takes over with the release that it has
+                continue
+
+            # A standby takes over with the release that it has.
+            is_outdated = bool(hosts) and all(name in slot.outdated_hosts for name in hosts)
+            if is_outdated or is_of_other_release(slot, self._slots, hosts):
+                omitted.add(slot.namespec)
         return omitted
 
     def _is_needed(self, slot: Slot, defined_pools: Collection[str]) -> bool:

@@ -330,3 +330,17 @@ def test_host_stops_and_no_longer_autostarts_a_removed_group_without_rules(
     cluster.handle_input("gamma", tap.change("old", "x", S.RUNNING))
     cluster.seconds(3)
     assert "stop old:x at gamma" in cluster.commands()
+
+
+def test_outdated_host_takes_over_without_a_required_program_of_the_new_release() -> None:
+    shop = Releases()
+    old = [each for each in shop.taps["gamma"].known.values() if each.name == "web"]
+    shop.remove_group("gamma", "shop")
+    shop.deliver("gamma", shop.taps["gamma"].add("shop", old))
+    shop.deploy("v2", "beta", "delta")
+    shop.ask_master("drain", "delta")
+
+    shop.lose("beta")
+    shop.run_for(3)
+
+    assert shop.where("shop:web") == ("gamma",)
