@@ -390,6 +390,23 @@ def test_an_update_completes_itself_after_its_host_has_died_in_a_stop(tmp_path: 
         assert shop.record()["summary"] == "update 1 of shop succeeded without alpha"
 
 
+def test_a_host_without_a_master_reverts_and_starts_the_previous_release(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web") as shop:
+        shop.write(web="v2")
+        with shop.running(*UPDATE, "600"):
+            shop.wait("start web v2 alpha")
+        shop.hosts.kill_host("beta")
+        shop.hosts.kill_host("gamma")
+        wait_for(lambda: not shop.hosts.status("alpha")["master"], shop.hosts.logs)
+
+        (tmp_path / "web.v2.alpha").touch()
+        shop.wait("start web v1 alpha")
+
+        shop.hosts.by_name["gamma"].start()
+        shop.wait_result("reverted")
+        assert shop.journal("start").count("start web v1 alpha") == 1
+
+
 def test_a_second_command_attaches_is_rejected_or_cancels(tmp_path: Path) -> None:
     with open_shop(tmp_path, "web", count=2) as shop:
         shop.write(web="v2")

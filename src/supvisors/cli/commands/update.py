@@ -86,8 +86,7 @@ def update(
 
     named = ",".join(only or ())
     excluded = ",".join(without or ())
-    with waiting_for("the hosts to read their files"):
-        preview = agent.preview_deployment(hosts=named, without=excluded)
+    preview = _preview(agent, named, excluded)
 
     if dry_run or not as_json:
         _print_preview(agent, preview, as_json=as_json)
@@ -120,6 +119,16 @@ def update(
 
     _suggest_spreading(agent, preview, log)
     return SUCCESS
+
+
+def _preview(agent: AgentClient, named: str, excluded: str) -> PreviewBody:
+    try:
+        with waiting_for("the hosts to read their files"):
+            return agent.preview_deployment(hosts=named, without=excluded)
+    except CommandError as error:
+        if error.fault != "INCORRECT_PARAMETERS":
+            raise
+        raise CommandError(str(error)) from error  # an invalid file is no usage error
 
 
 def _cancel(agent: AgentClient, log: Callable[[str], None], *, as_json: bool) -> int:

@@ -57,7 +57,8 @@ class Follower:
             record = self._fetch()
             was_overdue = record["overdue"]
             while not record["has_ended"] and (was_overdue or not record["overdue"]):
-                show(_waits(record))
+                if lines := _waits(record):  # otherwise the next hosts begin in a moment
+                    show(lines)
                 time.sleep(POLL_PERIOD_S)
                 record = self._fetch()
         return record

@@ -21,7 +21,7 @@ from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.domain.deployments import StepAction, StepCommand, StepReport, StepState
-from supvisors.domain.runs import UpdateStage
+from supvisors.domain.runs import BY_UPDATE, Phase, UpdateStage
 from supvisors.plugin.config.definitions import digest_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
@@ -43,6 +43,9 @@ if TYPE_CHECKING:
 
 #: A failed release that is kept stays on this host until it has worked for this long.
 KEPT_TRIAL_S: Final = 60
+#: A trial ends if a master has sent no command for this long, as after the loss of its table.
+#: Otherwise a crash could revert the release weeks later.
+FORGOTTEN_AFTER_S: Final = 600
 #: The late commands of this many earlier deployments are recognised and rejected.
 _EARLIER_MAX: Final = 16
 
@@ -75,6 +78,7 @@ class _Step:
         is_settled: the master has started all that it had to, since the last group was loaded.
         failure, output: why the release has failed, and the end of the failed program's output.
         revert_failure: why the previous definitions do not work either.
+        attended_s: when the last command arrived, or when the host last had no master.
         failing_s: when a program of a release that is kept was last seen not to work.
     """
 
@@ -89,6 +93,7 @@ class _Step:
     failure: str = ""
     output: str = ""
     revert_failure: str = ""
+    attended_s: float = 0.0
     failing_s: float = 0.0
 
     @property
@@ -147,6 +152,7 @@ class GroupUpdate:
             self._begin_step(command)
         step = self._step
         step.command = command
+        step.attended_s = time.monotonic()
 
         if command.action is StepAction.REVERT:
             self._revert()
@@ -247,7 +253,7 @@ class GroupUpdate:
 
     def _keep(self) -> None:
         step = self._step
-        if step.stage in (_Stage.KEPT, _Stage.REVERTING, _Stage.REVERTED):
+        if step.stage in (_Stage.KEPT, _Stage.REVERTED):
             return
 
         step.output = step.output or step.trial.last_output()
@@ -331,9 +337,9 @@ class GroupUpdate:
         members = [hooks for name in step.groups for hooks in self._members(name)]
 
         affected = {hooks for each in changes for hooks in each.restarted}
-        for hooks in (*self._loaded_early(), *(h for each in changes for h in each.rechecked)):
-            if self._tracker.is_active(hooks.namespec):
-                affected.add(hooks)
+        retested = [*self._loaded_early(), *(h for each in changes for h in each.rechecked)]
+        affected.update(hooks for hooks in retested if self._tracker.is_active(hooks.namespec))
+        affected.update(self._failing(retested))
 
         return StepReport(
             StepState.PENDING,
@@ -348,8 +354,9 @@ class GroupUpdate:
         step = self._step
         if waiting := self._waiting:
             stopping = namespecs(hooks for each in waiting for hooks in each.alive)
-            names = ", ".join(stopping[:3]) or waiting[0].name
-            return StepReport(StepState.LOADING, f"{names} to stop", is_slow=True)
+            if not stopping:
+                return StepReport(StepState.LOADING)
+            return StepReport(StepState.LOADING, f"{', '.join(stopping[:3])} to stop", is_slow=True)
 
         if waiting_for := step.trial.waiting_for():
             return StepReport(StepState.STARTING, waiting_for, is_slow=step.trial.has_init_job())
@@ -417,6 +424,11 @@ class GroupUpdate:
             return True
 
         problem = self._advance_loading()
+        if not self._tracker.conditions.has_master:
+            step.attended_s = time.monotonic()
+            self._start_without_master()
+        elif time.monotonic() > step.attended_s + FORGOTTEN_AFTER_S:
+            self._keep()
 
         # `supervisorctl update` has loaded something newer, which no reversal may undo.
         for name in step.trial.drop_replaced(self._supervisord):
@@ -428,7 +440,7 @@ class GroupUpdate:
             self._unpin_once_working()
         elif step.stage is _Stage.REVERTING:
             step.revert_failure = step.revert_failure or problem
-        elif problem:
+        elif step.stage is _Stage.TRIAL and problem:
             step.failure = step.failure or problem
             if step.command.reverts:
                 self._revert()
@@ -447,6 +459,28 @@ class GroupUpdate:
             self._report_stages()
             return str(error)
         return ""
+
+    def _start_without_master(self) -> None:
+        """Start the services that the deployment has stopped, if the cluster has lost its quorum."""
+        step = self._step
+        if self._waiting:
+            return
+
+        for name in step.previous:
+            members = self._members(name)
+
+            # The new release must not overtake its migration, which only the master starts.
+            if step.stage is not _Stage.REVERTING and any(map(self._is_due_init_job, members)):
+                continue
+            for hooks in members:
+                if self._tracker.resume_after_update(hooks.namespec):
+                    with hooks.causes.attributed_to(BY_UPDATE):
+                        hooks.process.spawn()
+
+    def _is_due_init_job(self, hooks: ProcessHooks) -> bool:
+        run = self._tracker.run(hooks.namespec)
+        has_completed = run is not None and run.phase is Phase.COMPLETED
+        return self._tracker.instruction(hooks.namespec).is_init_job and not has_completed
 
     def _handle_loaded(self, change: GroupChange, loaded: list[ProcessHooks]) -> None:
         step = self._step

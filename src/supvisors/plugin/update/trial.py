@@ -279,8 +279,10 @@ class Trial:
         """Return the fields `tested`, `untested` and `still_failing` of a `StepReport`."""
         tested = []
         untested = []
-        for hooks in (*self._subjects, *self._excused):
-            if hooks.process.laststart:
+        for hooks, subject in self._subjects.items():
+            run = self._tracker.run(hooks.namespec)
+            has_completed = hooks.process.laststart and run and run.phase is Phase.COMPLETED
+            if subject.has_passed or has_completed:
                 tested.append(hooks.namespec)
             else:
                 untested.append(hooks.namespec)

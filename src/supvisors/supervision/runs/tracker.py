@@ -235,10 +235,7 @@ class RunTracker:
         if namespec in self.programs.self_fenced:
             self.permit.fence_expired(self._monotonic_s())
 
-        since_s = self.conditions.silent_since_s
-        is_alone = since_s is not None and self._monotonic_s() >= since_s + MASTER_WAIT_S
-        may_take_over = is_alone and self.conditions.is_connected() and not instruction.self_fence_s
-        if may_take_over and (run := self._deferred_run(program)):
+        if self._may_take_over(instruction) and (run := self._deferred_run(program)):
             self.programs.begin_successor(program, run)
 
         phase = Phase.CRASHED if program.is_health_restarting else program.exit_phase
@@ -247,6 +244,30 @@ class RunTracker:
         if phase is not None and instruction.is_disabled:
             self.programs.end(program, phase)
         return program.active_run is not None
+
+    def resume_after_update(self, namespec: str) -> bool:
+        """Begin the next run of a service that an update has stopped, if no master will do so.
+
+        If the result is True, the caller must spawn the process.
+        """
+        program = self.programs.get(namespec)
+        instruction = self.instruction(namespec)
+        run = program.run
+        if run is None or run.phase is not Phase.STOPPED_BY_UPDATE or not instruction.is_service:
+            return False
+        if instruction.assigned_to or instruction.is_held or self.conditions.is_stopped(program):
+            return False
+        if not self._may_take_over(instruction) or self.conditions.obstacle(program):
+            return False
+
+        self.programs.begin_successor(program, run)
+        return True
+
+    def _may_take_over(self, instruction: Instruction) -> bool:
+        """Return whether this host makes a start that it had left to the master."""
+        since_s = self.conditions.silent_since_s
+        is_alone = since_s is not None and self._monotonic_s() >= since_s + MASTER_WAIT_S
+        return is_alone and self.conditions.is_connected() and not instruction.self_fence_s
 
     def hand_over_retries(self, namespec: str, failures: int, startretries: int) -> bool:
         """Return whether Supervisor should give up on a start early, so that the master retries.
