@@ -461,7 +461,7 @@ class GroupUpdate:
         return ""
 
     def _start_without_master(self) -> None:
-        """Start the services that the deployment has stopped, if the cluster has lost its quorum."""
+        """Start the services that the deployment has stopped, once no master is expected."""
         step = self._step
         if self._waiting:
             return
