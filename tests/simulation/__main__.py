@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from tests.support.sim import baseline
 from tests.support.sim.runs import WORLDS, describe, run_seeds, run_world, summary
 from tests.support.sim.trace import Trace
-from tests.support.sim.workload import FIRST_GROUP_SEED
+from tests.support.sim.workload import FIRST_DEPLOYMENT_SEED
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -19,7 +19,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     )
     parser.add_argument("--world", choices=WORLDS, help="default: all; mesh with --seed")
     parser.add_argument("--seeds", type=int, default=100, help="number of seeds for each world")
-    parser.add_argument("--first", type=int, default=FIRST_GROUP_SEED, help="the first seed")
+    parser.add_argument("--first", type=int, default=FIRST_DEPLOYMENT_SEED, help="the first seed")
     parser.add_argument("--jobs", type=int, help="parallel processes; default: one per processor")
     parser.add_argument("--record", action="store_true", help="rewrite the expected failures")
     parser.add_argument("--seed", type=int, help="run only this seed, and print its history")

@@ -18,6 +18,7 @@ from tests.support.checker.history import Action
 from tests.support.checker.report import Property
 from tests.support.sim import mutants
 from tests.support.sim.baseline import TEST_SEEDS
+from tests.support.sim.deployment_scenarios import DEPLOYMENT_PATCHES
 from tests.support.sim.faults import Fault
 from tests.support.sim.health import LIVENESS, READINESS
 from tests.support.sim.runs import run_seed, run_world
@@ -370,4 +371,5 @@ def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
     failures = [mutant.failure for mutant in MUTANTS.values()]
     failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
     failures += [failure for failure, _, _ in PATCHES.values()]
+    failures += [failure for failure, _, _ in DEPLOYMENT_PATCHES.values()]
     assert {failure.partition("/")[0] for failure in failures} >= set(Property)

@@ -10,6 +10,7 @@ from tests.support.checker.availability import check_availability
 from tests.support.checker.causes import Causes
 from tests.support.checker.commands import check_commands
 from tests.support.checker.convergence import check_convergence
+from tests.support.checker.deployments import check_deployments
 from tests.support.checker.health import check_health
 from tests.support.checker.history import History
 from tests.support.checker.no_harm import check_no_harm
@@ -47,5 +48,6 @@ def check(history: History, now_s: float) -> Report:
     check_convergence(cluster, causes, report)
     check_availability(cluster, causes, report)
     check_no_harm(cluster, causes, report)
+    check_deployments(cluster, report)
     report.violations.sort(key=lambda violation: violation.at_s)
     return report

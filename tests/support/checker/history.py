@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
+from supvisors.domain.deployments import DeploymentState
 from supvisors.domain.model import (
     FAILED_HEALTH,
     ApplicationRule,
@@ -359,6 +360,81 @@ class HostLoss:
     at_s: float
 
 
+@dataclass(frozen=True)
+class Release:
+    """A version of the deployed group, which an operator has copied to the hosts' files.
+
+    Attributes:
+        number: counts the releases. The hosts begin with 1.
+        programs: those that it changes.
+        bad_program: one of them that works on no host with this release, or ''.
+        rules: identifies its rule options.
+    """
+
+    number: int
+    copied_s: float
+    programs: tuple[str, ...] = ()
+    bad_program: str = ""
+    rules: str = ""
+
+
+@dataclass(eq=False)
+class Load:
+    """A supervisord has loaded a release of the deployed group.
+
+    Attributes:
+        is_by_deployment: False for a boot, a reload or `supervisorctl update`.
+        confirmed_s: when the host told a master that the release had passed its trial.
+    """
+
+    host: str
+    release: int
+    at_s: float
+    is_by_deployment: bool
+    confirmed_s: float = NEVER
+
+
+@dataclass(kw_only=True, eq=False)
+class Deployment:
+    """A `cluster update`, as its operator sees it.
+
+    Attributes:
+        hosts: those on which it has something to change.
+        skipped: those that it has gone on without.
+        reason: why it has failed. It appears in messages only.
+    """
+
+    number: int
+    release: Release
+    hosts: tuple[str, ...]
+    healthy_time_s: float
+    began_s: float
+    ended_s: float = NEVER
+    state: DeploymentState = DeploymentState.RUNNING
+    skipped: tuple[str, ...] = ()
+    is_cancelled: bool = False
+    reason: str = ""
+
+    def __str__(self) -> str:
+        result = f"{self.state}: {self.reason}" if self.reason else self.state
+        return f"update {self.number} to release {self.release.number} ({result})"
+
+
+@dataclass(frozen=True)
+class HostState:
+    """What the deployments have left on a host that is up, at the end of the history.
+
+    Attributes:
+        rules: the `Release.rules` that it has stored.
+        is_pinned: its supervisord reports that an update is under way for a program.
+        is_reported: a warning about an outdated host or a failed update names it.
+    """
+
+    rules: str
+    is_pinned: bool
+    is_reported: bool
+
+
 @dataclass
 class History:
     """Everything that the checker may know. Each list is in chronological order.
@@ -378,6 +454,10 @@ class History:
     director_changes: list[tuple[float, tuple[str, ...]]] = field(default_factory=list)
     breakdowns: list[Breakdown] = field(default_factory=list)
     rules_changes: list[RulesChange] = field(default_factory=list)
+    releases: list[Release] = field(default_factory=list)
+    loads: list[Load] = field(default_factory=list)
+    deployments: list[Deployment] = field(default_factory=list)
+    host_states: dict[str, HostState] = field(default_factory=dict)
 
     def slow_stops(self, at_s: float) -> list[Run]:
         """Return the runs with a long `stopwaitsecs` that have begun to stop by a time."""

@@ -21,6 +21,7 @@ class Property(StrEnum):
     CONVERGENCE = "convergence"
     AVAILABILITY = "availability"
     NO_HARM = "no-harm"
+    DEPLOYMENT = "deployment"
 
 
 class Exemption(StrEnum):

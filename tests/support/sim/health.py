@@ -138,6 +138,8 @@ class Checks:
             now_s = self._scheduler.now_s
             program = self._workload.program(key)
             ready_s = now_s + self._draw_s(program.ready_after_s)
+            if "never ready" in host.symptoms.get(key, ()):
+                ready_s = NEVER
             hangs_s = min(ready_s, now_s + READINESS.within_s) + self._draw_s(program.hangs_after_s)
             self._processes[host.address, key, pid] = _Process(now_s, ready_s, hangs_s)
         return self._processes[host.address, key, pid]
@@ -168,6 +170,9 @@ class Checks:
                 supervisord.restart_unhealthy(key)
             elif not hangs:
                 supervisord.record_check(key, CheckOutcome.RECOVERED)
+                supervisord.runs.health.record_evidence(name, run.execution_id, "")
+        elif not rule.liveness:
+            supervisord.runs.health.record_evidence(name, run.execution_id, "")
         self._note_changes(process, run, has_changed=supervisord.runs.run(name) != run)
 
     def _readiness(self, check: Check, process: _Process) -> CheckOutcome:

@@ -82,6 +82,7 @@ from tests.support.bus.memory_bus import MemoryTransport
 from tests.support.checker.history import Configuration, Ending, FaultKind, History
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.recorder import HostRecorder
+from tests.support.sim.releases import DeployingSupervisord, Files, restore_rules
 from tests.support.sim.scheduler import Action, Scheduler
 from tests.support.sim.storage import Disk
 from tests.support.sim.supervisord import PluginFiles, Supervisord
@@ -283,6 +284,7 @@ class Agent:
             digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
             rules=setting.workload.rules_of(host.rules_file),
             parse_rules=lambda record: setting.workload.rules_of(record.digest),
+            restore_rules=restore_rules,
             probe_secret=host.secret,
         )
         self.pause = Pause(host.rng, host.scheduler)
@@ -570,6 +572,7 @@ class Host:
         rules_file: the contents of its rules file, represented by their digest.
         stored_rules: the rules that its agent has saved.
         symptoms: how each program fails that cannot work on this host at the moment.
+        files: the release in its configuration files.
     """
 
     cluster: tuple[str, ...] = ()
@@ -579,6 +582,7 @@ class Host:
     desired: tuple[DesiredState, ...] = ()
     absences: tuple[Absence, ...] = ()
     reports: tuple[HostLost, ...] = ()
+    stored_rules = NO_STORED_RULES
 
     def __init__(
         self,
@@ -615,7 +619,7 @@ class Host:
         self.hardware = setting.ip.replace(".", ":")
         self.rules_file = ""
         self.symptoms: dict[Key, list[str]] = {}
-        self.stored_rules = NO_STORED_RULES
+        self.files = Files(self.recorder, self.symptoms, setting.workload.released)
         self._up_s = float(rng.randrange(10, 100_000))
         self._cursor: tuple[str, int] | None = None
         self._pause = Pause(rng, scheduler)
@@ -702,8 +706,11 @@ class Host:
             if self.supervisord is incarnation[0]:
                 self._pause.timer(lambda: action() if self.supervisord is incarnation[0] else None)
 
+        make: Callable[..., Supervisord] = Supervisord
+        if self.setting.workload.released:
+            make = partial(DeployingSupervisord, self.files)
         incarnation.append(
-            Supervisord(
+            make(
                 address=self.address,
                 boot=self._identity(),
                 workload=self.setting.workload,
@@ -829,8 +836,12 @@ class Host:
         def act() -> None:
             if incarnation is None or self.supervisord is not incarnation:
                 return
-            fault = self._execute(incarnation, output)
-            done = LocalResult(output.call_id, fault, fault and "reported by supervisord")
+            if output.action in ("reread", "deploy"):
+                assert isinstance(incarnation, DeployingSupervisord), "only these hosts have files"
+                done = incarnation.respond(output)
+            else:
+                fault = self._execute(incarnation, output)
+                done = LocalResult(output.call_id, fault, fault and "reported by supervisord")
             delay_s = self.rng.uniform(0.0, LINK_S)
             self.scheduler.schedule(
                 delay_s, lambda: agent.pause.arrival(lambda: agent.handle_input(done))

@@ -14,12 +14,14 @@ from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ConciliationStrategy, StartingStrategy
+from supvisors.domain.sections import GroupSections
 from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.checker.history import Action, Command, History, Result, application_of
 from tests.support.checker.slots import APPLICATION_ACTIONS
 from tests.support.command_requests import request_of
 from tests.support.sim.host import Agent, Host
 from tests.support.sim.invariant import InvariantError
+from tests.support.sim.releases import with_options
 from tests.support.sim.scheduler import Scheduler
 from tests.support.sim.workload import (
     BASIC_STRATEGIES,
@@ -79,12 +81,14 @@ class _Call:
     Attributes:
         command: None for a call that starts and stops nothing.
         caller: the agent that the operator called; a member relays the call to `executor`.
+        on_response: receives the response of the core.
     """
 
     command: Command | None
     caller: Agent
     executor: Agent
     is_answered: bool = False
+    on_response: Callable[[CompleteRequest], None] = lambda _response: None
 
 
 class Operators:
@@ -217,6 +221,66 @@ class Operators:
         """Call `promote` or `demote` at a host."""
         self._send(host, None, method, name)
 
+    def move(self, host: str, group: str, target: str) -> None:
+        """Call `move` at a host. To the checker, that is a restart whose result is unknown."""
+        command = Command(
+            action=Action.RESTART,
+            host=host,
+            issued_s=self._scheduler.now_s,
+            targets=tuple(f"{group}:{name}" for name in self._workload.groups[group]),
+            result=Result.DISCONNECTED,
+            answered_s=self._scheduler.now_s,
+        )
+        self._send(host, command, "move_process", f"{group}:*", target, False)
+
+    def call(self, agent: Agent, method: str, *params: object) -> dict[str, str]:
+        """Call a method at a director. Return the errors of the hosts that it queries, by host.
+
+        The result is filled as these hosts respond.
+        """
+        errors: dict[str, str] = {}
+        self._proceed(agent, lambda context: handlers.perform(context, method, params), errors)
+        return errors
+
+    def _proceed(
+        self,
+        agent: Agent,
+        handle: Callable[[handlers.CommandContext], object],
+        errors: dict[str, str],
+    ) -> None:
+        """Continue a call as `agent/serving/command_runner.py` does."""
+        try:
+            step = handle(_context(agent))
+        except handlers.CommandRejectedError:
+            return
+        if isinstance(step, handlers.Deferred):
+            agent.handle_input(step.make_input(self._register(_Call(None, agent, agent))))
+            return
+
+        assert isinstance(step, handlers.Survey)
+        results: dict[str, str] = {}
+
+        def finish() -> None:
+            if agent.alive:
+                self._proceed(agent, lambda context: step.proceed(context, results, errors), {})
+
+        def collect(host: str, response: CompleteRequest) -> None:
+            if response.fault:
+                errors[host] = response.text
+            else:
+                results[host] = response.result
+            if len(results) + len(errors) == len(step.queries):
+                agent.later(0.0, finish)
+
+        for host, query in step.queries.items():
+            call = _Call(None, agent, agent, on_response=partial(collect, host))
+            agent.handle_input(query(self._register(call)))
+
+    def _register(self, call: _Call) -> RequestId:
+        request = len(self._calls) + 1
+        self._calls[request] = call
+        return request
+
     def responded(self, agent: Agent, response: CompleteRequest) -> None:
         """Pass the response of a core on to the operator.
 
@@ -228,6 +292,7 @@ class Operators:
             detail = f"{agent.host.address} responded {response} to {call}"
             raise InvariantError("every request gets one response", detail)
         call.is_answered = True
+        call.on_response(response)
         self._reply(call, Result.FAILED if response.fault else Result.SUCCEEDED)
 
     def notice_disconnections(self) -> None:
@@ -335,8 +400,7 @@ class Operators:
         except handlers.CommandRejectedError:
             return
         assert isinstance(deferred, handlers.Deferred), f"{method} must be handled by the core"
-        request = len(self._calls) + 1
-        self._calls[request] = call
+        request = self._register(call)
         if call.command is not None:
             if call.command.action is Action.STOP_APPLICATION:
                 call.command.had_master = call.executor.view.master is not None
@@ -369,12 +433,42 @@ class _RulesFile:
 
     def check(self, text: bytes, file: str, processes: object) -> CheckedRules:
         record = RulesRecord(digest=text.decode(), file=file)
-        return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
+        workload = self.host.setting.workload
+        checked = CheckedRules(record, workload.rules_of(record.digest), "", [], [])
+        if not workload.released:
+            return checked
+
+        # A rules file leaves the rule options in place.
+        stored = self.host.stored_rules
+        return replace(
+            checked, record=with_options(record, stored.sections), replaces=stored.timestamp
+        )
 
     def check_sections(
-        self, hosts: object, processes: object, elsewhere: object, *, is_adoption: bool
-    ) -> None:
-        """Return no change, because these hosts have no Supervisor files."""
+        self,
+        hosts: Mapping[str, GroupSections],
+        processes: object,
+        elsewhere: object,
+        *,
+        is_adoption: bool,
+    ) -> CheckedRules | None:
+        """Return the rules with the latest options of any host, whose name stands for them."""
+        stored = self.host.stored_rules
+        options = max((name for groups in hosts.values() for name in groups), default="")
+        if options == stored.sections:
+            return None
+
+        workload = self.host.setting.workload
+        return CheckedRules(
+            with_options(RulesRecord(), options),
+            workload.rules,
+            stored.digest,
+            changes=[],
+            warnings=[],
+            replaces=stored.timestamp,
+            changed_groups=(workload.released[0][0],),
+            previous_sections=stored.sections,
+        )
 
     def source_of(self, application: str) -> str:
         return ""

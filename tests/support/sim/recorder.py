@@ -6,10 +6,12 @@ from collections.abc import Collection, Iterable
 
 from supvisors.domain.model import HealthState, ProcessState
 from tests.support.checker.history import (
+    Breakdown,
     Ending,
     Fault,
     FaultKind,
     History,
+    Load,
     Origin,
     SupervisordRecorder,
 )
@@ -70,6 +72,25 @@ class HostRecorder:
         """Record that an update or a reload has removed programs, after stopping some of them."""
         names = [":".join(key) for key in stopped]
         self._runs.removed(self._scheduler.now_s, map(":".join, keys), names)
+
+    def loaded(self, release: int, *, is_by_deployment: bool) -> Load:
+        """Record that supervisord has loaded a release of the deployed group."""
+        load = Load(self._host, release, self._scheduler.now_s, is_by_deployment)
+        self._history.loads.append(load)
+        return load
+
+    def broken(self, key: Key) -> Breakdown:
+        """Record that a program cannot work on this host, until the caller sets the end."""
+        breakdown = Breakdown(":".join(key), (self._host,), self._scheduler.now_s)
+        self._history.breakdowns.append(breakdown)
+        return breakdown
+
+    def confirmed(self, load: Load) -> None:
+        """Record that the host has reported a release as proven."""
+        load.confirmed_s = min(load.confirmed_s, self._scheduler.now_s)
+
+    def repaired(self, breakdown: Breakdown) -> None:
+        breakdown.end_s = self._scheduler.now_s
 
     def checked(self, key: Key, health: HealthState) -> None:
         """Record the current health of a program that has a check."""

@@ -189,6 +189,13 @@ def _program_events(history: History) -> Iterator[tuple[float, str]]:
     for broken in history.breakdowns:
         hosts = " ".join(broken.hosts)
         yield broken.start_s, f"BREAKDOWN {broken.program} on {hosts} to {broken.end_s:.2f}"
+    for load in history.loads:
+        by = " by a deployment" * load.is_by_deployment
+        yield load.at_s, f"RELEASE {load.release} loaded on {load.host}{by}"
+        yield load.confirmed_s, f"RELEASE {load.release} confirmed on {load.host}"
+    for deployment in history.deployments:
+        yield deployment.began_s, f"BEGUN {deployment} on {' '.join(deployment.hosts)}"
+        yield deployment.ended_s, f"ENDED {deployment}"
     for change in history.rules_changes:
         for name, rule in change.programs.items():
             yield change.at_s, f"RULES {name} {rule.running_failure_strategy}"

@@ -25,7 +25,7 @@ from tests.support.checker.history import NEVER, Action, application_of
 from tests.support.sim.faults import NAMES, Fault, Plan
 from tests.support.sim.health import LIVENESS
 from tests.support.sim.operators import ALL
-from tests.support.sim.workload import Program, Workload
+from tests.support.sim.workload import Key, Program, Workload
 from tests.support.sim.world import World
 
 
@@ -41,7 +41,8 @@ class Scenario:
         strategies: the starting strategies of the applications that have their own.
         commands: each with its time, its host and its target. They all wait for their result.
         absent: a host that stays down once the faults have ended.
-        is_absence_orderly, edited_rules: as in `Plan` and in `Workload`.
+        is_absence_orderly, edited_rules, released: as in `Plan` and in `Workload`.
+        lasts_s: the faults end no earlier, because the test injects further ones.
     """
 
     rules: Mapping[str, ProcessRule]
@@ -57,12 +58,14 @@ class Scenario:
     absent: str = ""
     is_absence_orderly: bool = False
     edited_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
+    released: tuple[Key, ...] = ()
+    lasts_s: float = 0.0
 
     def world(self, make_core: type[Core] = Core) -> World:
         """Return the simulation, ready to run."""
         names = NAMES[: self.hosts]
         times_s = [at_s for f in self.faults for at_s in (f.at_s, f.at_s + f.for_s) if at_s < NEVER]
-        heal_s = 1.0 + max([*times_s, *(command[0] for command in self.commands)])
+        heal_s = 1.0 + max([self.lasts_s, *times_s, *(command[0] for command in self.commands)])
         lists = dict.fromkeys(names, names)
         starts_s = dict.fromkeys(names, 0.0)
         plan = Plan(False, lists, starts_s, self.limits, self.faults, heal_s, self.absent)
@@ -75,6 +78,7 @@ class Scenario:
             },
             process_rules=self.rules,
             edited_rules=self.edited_rules,
+            released=self.released,
             application_rules={name: self._application_rule(name) for name in applications},
         )
         world = World(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)

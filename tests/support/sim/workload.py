@@ -35,6 +35,8 @@ FIRST_RECOVERY_SEED: Final = 5000
 FIRST_FAILOVER_SEED: Final = 10000
 #: The first seed that also generates the realistic group of `groups.py`.
 FIRST_GROUP_SEED: Final = 20000
+#: The first seed that may deploy releases; see `deployments.py`.
+FIRST_DEPLOYMENT_SEED: Final = 33000
 #: The digest of the rules file that contains `Workload.edited_rules`.
 EDITED: Final = "edited"
 #: The programs that operators scale, by the namespec of each process.
@@ -110,6 +112,8 @@ class Workload:
         edited_rules: the process rules that an operator changes once the cluster has settled.
         exits_on_shutdown: the probability that a program exits by itself when its host shuts down,
             because systemd sends SIGTERM to all processes of the unit.
+        released: the processes that each release changes, which are in one group. If there are
+            any, the hosts have configuration files, and take part in deployments.
     """
 
     programs: Mapping[Key, Program]
@@ -130,6 +134,7 @@ class Workload:
     hangs: float = 0.0
     edited_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
     exits_on_shutdown: float = 0.0
+    released: tuple[Key, ...] = ()
 
     @cached_property
     def rules(self) -> RuleBook:

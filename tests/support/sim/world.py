@@ -26,6 +26,7 @@ from tests.support.checker.check import check
 from tests.support.checker.report import Report
 from tests.support.sim.addresses import with_addresses
 from tests.support.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
+from tests.support.sim.deployments import Deployer, with_releases
 from tests.support.sim.director_changes import DirectorChanges
 from tests.support.sim.durability import Durability
 from tests.support.sim.equivalence import check_equivalence, is_reconciled
@@ -168,6 +169,7 @@ class World:
         self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
         self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
         self._checks = Checks(seed, self.scheduler, self.hosts, self.workload)
+        self.deployer = self._make_deployer(seed, is_scripted=workload is not None)
 
     def _generate(
         self, seed: int, plans: Callable[[Random], Plan], workload: Workload | None
@@ -188,7 +190,7 @@ class World:
         workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
         workload = with_failover(with_placements(workload, self.plan, seed), seed)
         workload = with_apart(with_recovery(with_health(workload, seed), seed), seed)
-        return with_group(workload, names, seed)
+        return with_releases(with_group(workload, names, seed), seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
@@ -218,6 +220,12 @@ class World:
     def _make_network(self) -> DeliveryRule:
         """Return the function that delays or drops each message."""
         return self.conditions.delays_s
+
+    def _make_deployer(self, seed: int, *, is_scripted: bool) -> Deployer:
+        deployer = Deployer(self.scheduler, self.hosts, self.operators, self.history)
+        if self.workload.released and not is_scripted:
+            deployer.schedule(seed, self.plan, self.workload)
+        return deployer
 
     def _make_watch(self) -> Watch:
         return Watch(self.plan, self.scheduler, self.conditions, self.hosts)
@@ -250,6 +258,8 @@ class World:
             self.scheduler.schedule(self._pause_s, self._operate)
         self._every(SAMPLE_S, self.clones.sample)
         self._every(CHECK_PERIOD_S, lambda: self._checks.poll(may_hang=not self.is_healed))
+        if self.workload.released:
+            self._every(SAMPLE_S, self.deployer.sample)
         self._play()
         self._heal()
         self._check()
@@ -278,6 +288,7 @@ class World:
 
     def _check(self) -> None:
         """Wait for the end of all outages, and check the cluster once it has settled."""
+        self.deployer.wait()
         ends_s = [each.end_s for each in self.history.breakdowns if each.end_s < recorded.NEVER]
         self.scheduler.run(max(ends_s, default=0.0))
         self._converge()
@@ -341,6 +352,7 @@ class World:
             waited_s = self.scheduler.now_s - began_s
             if self.scheduler.now_s < self._unchanged_until_s() and waited_s < DEADLINES.settle_s:
                 continue
+            self.deployer.record_hosts()
             report = check(self.history, self.scheduler.now_s)
             if waited_s >= PATIENCE_S or not any(each.is_open for each in report.violations):
                 self.reports.append(report)

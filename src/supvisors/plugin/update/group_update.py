@@ -9,7 +9,6 @@ next command then tests what has been loaded, and the master reports a release t
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -152,7 +151,7 @@ class GroupUpdate:
             self._begin_step(command)
         step = self._step
         step.command = command
-        step.attended_s = time.monotonic()
+        step.attended_s = self._tracker.now_s()
 
         if command.action is StepAction.REVERT:
             self._revert()
@@ -259,7 +258,7 @@ class GroupUpdate:
         step.output = step.output or step.trial.last_output()
         step.trial.end_tests()
         step.stage = _Stage.KEPT
-        step.failing_s = time.monotonic()
+        step.failing_s = self._tracker.now_s()
         self._report_stages()
 
     def _conclude(self) -> None:
@@ -306,6 +305,7 @@ class GroupUpdate:
             interrupted=step.interrupted,
             failing=lambda change: self._failing(change.restarted),
             is_reversal=step.stage is _Stage.REVERTING,
+            now_s=self._tracker.now_s,
         )
         self._report_stages()
         self._soon()
@@ -425,9 +425,9 @@ class GroupUpdate:
 
         problem = self._advance_loading()
         if not self._tracker.conditions.has_master:
-            step.attended_s = time.monotonic()
+            step.attended_s = self._tracker.now_s()
             self._start_without_master()
-        elif time.monotonic() > step.attended_s + FORGOTTEN_AFTER_S:
+        elif self._tracker.now_s() > step.attended_s + FORGOTTEN_AFTER_S:
             self._keep()
 
         # `supervisorctl update` has loaded something newer, which no reversal may undo.
@@ -498,7 +498,7 @@ class GroupUpdate:
     def _unpin_once_working(self) -> None:
         """Let a release that was kept fail over again, when a failure may be due to its host."""
         step = self._step
-        now_s = time.monotonic()
+        now_s = self._tracker.now_s()
         if self._waiting or step.trial.is_failing():
             step.failing_s = now_s
         elif not step.failure or now_s > step.failing_s + KEPT_TRIAL_S:

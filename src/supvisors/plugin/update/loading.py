@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
@@ -28,6 +27,7 @@ class Loading:
     Args:
         interrupted: the processes that the deployment has stopped. This object adds to the set.
         failing: returns the outdated processes of a change that should work but do not.
+        now_s: returns the time on a monotonic clock.
     """
 
     def __init__(
@@ -38,13 +38,15 @@ class Loading:
         interrupted: set[ProcessHooks],
         failing: Callable[[GroupChange], list[ProcessHooks]],
         is_reversal: bool,
+        now_s: Callable[[], float],
     ) -> None:
         self._supervisord = supervisord
         self._interrupted = interrupted
         self._is_reversal = is_reversal
+        self._now_s = now_s
 
         waits_s = [h.process.config.stopwaitsecs for each in changes for h in each.outdated]
-        self._deadline_s = time.monotonic() + sum(waits_s) + KILL_TIMEOUT_S
+        self._deadline_s = now_s() + sum(waits_s) + KILL_TIMEOUT_S
 
         # The changes of one batch proceed side by side.
         batches = [[each for each in changes if each.kind == kind] for kind in KINDS]
@@ -95,7 +97,7 @@ class Loading:
 
         if not batch:
             del self._batches[0]
-        elif time.monotonic() > self._deadline_s:
+        elif self._now_s() > self._deadline_s:
             raise LoadingError(f"the group {batch[0].name} has not stopped, even after SIGKILL")
 
     def _load(self, change: GroupChange) -> list[ProcessHooks]:

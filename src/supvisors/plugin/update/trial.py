@@ -11,7 +11,7 @@ from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import HealthState, Phase, ProgramKind
 from supvisors.plugin.config.program_kind import kind_of
-from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks, monotonic_ns
+from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks
 from supvisors.plugin.logs.log_reading import ProgramLog
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -55,7 +55,7 @@ def condition(tracker: RunTracker, hooks: ProcessHooks) -> Condition:
             return Condition()
         return Condition(failed=f"{name} {verb}: {run.error}")
 
-    if not health.has_recovered(_now_s()):
+    if not health.has_recovered(tracker.now_s()):
         starting = f"{name} to recover after it {health.last_failure}"
         return Condition(starting=starting, is_recovering=True)
     if instruction.is_init_job:
@@ -130,7 +130,7 @@ class Trial:
 
     def add(self, loaded: Iterable[ProcessHooks], stopped: Iterable[ProcessHooks]) -> None:
         """Judge the new processes of a group, which replace the ones that were stopped."""
-        working = (each for each in stopped if each.health.has_recovered(_now_s()))
+        working = (each for each in stopped if each.health.has_recovered(self._tracker.now_s()))
         self._uptimes_s |= {each.namespec: _run_time_s(each) for each in working}
 
         for hooks in loaded:
@@ -196,7 +196,7 @@ class Trial:
                 return
 
             if condition(self._tracker, hooks).is_working:
-                subject.working_since_s = subject.working_since_s or _now_s()
+                subject.working_since_s = subject.working_since_s or self._tracker.now_s()
                 subject.has_passed |= not self._tracker.health.evidence(hooks.namespec).pending
 
     def _failure_of(self, hooks: ProcessHooks, subject: _Subject) -> str:
@@ -255,6 +255,7 @@ class Trial:
 
     def working_for_less(self, time_s: float) -> list[ProcessHooks]:
         """Return the processes that have begun to work less than this many seconds ago."""
+        now_s = self._tracker.now_s()
         recent = []
         for hooks, subject in self._subjects.items():
             run = self._tracker.run(hooks.namespec)
@@ -264,7 +265,7 @@ class Trial:
             # One that has completed or was stopped has no more to show.
             if not self._tracker.is_active(hooks.namespec) and run.phase is not Phase.RESTART_DUE:
                 continue
-            if _now_s() < (subject.working_since_s or _now_s()) + time_s:
+            if now_s < (subject.working_since_s or now_s) + time_s:
                 recent.append(hooks)
         return recent
 
@@ -309,10 +310,6 @@ class Trial:
                 text = log.read(OUTPUT_BYTES_MAX, offset, 0).text.strip("\n")
                 texts.append(text.split("\n", 1)[-1] if offset > start else text)
         return "\n".join(map(_without_repeats, filter(None, texts)))
-
-
-def _now_s() -> float:
-    return monotonic_ns() / 1e9
 
 
 def _run_time_s(hooks: ProcessHooks) -> float:

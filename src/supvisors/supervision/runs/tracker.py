@@ -83,6 +83,10 @@ class RunTracker:
         #: The cached result of `local_stops`, with the `stops_version` for which it is valid.
         self._managed_stops: tuple[int, frozenset[str]] | None = None
 
+    def now_s(self) -> float:
+        """Return the time on the monotonic clock, which the simulator controls."""
+        return self._monotonic_s()
+
     def run(self, namespec: str) -> Run | None:
         """Return the last run of a program, or None if it has had none."""
         return self.programs.get(namespec).run

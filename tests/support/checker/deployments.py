@@ -1,0 +1,243 @@
+"""Checks the promise of `cluster update`, by what the hosts have loaded and run.
+
+A deployment ends with the new release or the old one, complete with its rules. It succeeds only if
+the release has worked. A host with another release is reported.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from supvisors.domain.deployments import DeploymentState
+from tests.support.checker.history import (
+    NEVER,
+    Deployment,
+    FaultKind,
+    History,
+    Load,
+    Origin,
+    Run,
+    application_of,
+)
+from tests.support.checker.report import Exemption, Property, Report, Violation
+from tests.support.checker.slots import HistoryView
+
+#: A host's monotonic clock may be this much faster than the true one.
+_CLOCK_RATE_MAX: Final = 1.02
+
+#: The kind of a violation, and its description.
+_Finding = tuple[str, str]
+
+
+def check_deployments(cluster: HistoryView, report: Report) -> None:
+    """Check the result of each deployment, and the state in which they have left the hosts."""
+    history = cluster.history
+    if running := [each for each in history.deployments if each.ended_s == NEVER]:
+        report.add(cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{running[0]} never ends"))
+        return
+
+    for deployment in history.deployments:
+        for kind, detail in _wrong_results(cluster, deployment):
+            report.add(Violation(Property.DEPLOYMENT, kind, deployment.ended_s, detail))
+
+    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
+    for host, state in history.host_states.items():
+        if state.is_pinned:
+            detail = f"an update is still under way on {host}"
+            report.add(cluster.overdue(Property.DEPLOYMENT, "pinned", detail))
+        for kind, detail in _wrong_state(history, host):
+            report.add(cluster.overdue(Property.DEPLOYMENT, kind, detail), exemption)
+
+
+def _may_have_diverged(history: History) -> bool:
+    """Return whether two masters may each have decided a deployment without the other."""
+    if not history.configuration.allows_two_masters:
+        return False
+    return any(
+        fault.kind in (FaultKind.UNREACHABLE, FaultKind.FENCED)
+        and fault.start_s <= deployment.ended_s
+        and deployment.began_s <= fault.end_s + history.configuration.deadlines.recovery_s
+        for fault in history.faults
+        for deployment in history.deployments
+    )
+
+
+# --- the result --------------------------------------------------------------------------------
+
+
+def _wrong_results(cluster: HistoryView, deployment: Deployment) -> Iterator[_Finding]:
+    is_calm = cluster.timeline.is_calm(deployment.began_s, deployment.ended_s)
+    if is_calm and deployment.skipped:
+        yield "skipped", f"{deployment} went on without {deployment.skipped[0]}, which had no fault"
+
+    if deployment.state is DeploymentState.SUCCEEDED:
+        for host in _took_part(deployment):
+            yield from _missing_evidence(cluster.history, deployment, host)
+    elif is_calm and not _has_reason_to_fail(cluster.history, deployment):
+        yield "good-release-failed", f"{deployment} had a good release, and there was no fault"
+
+
+def _took_part(deployment: Deployment) -> list[str]:
+    return [host for host in deployment.hosts if host not in deployment.skipped]
+
+
+def _confirmed_load(history: History, deployment: Deployment, host: str) -> Load | None:
+    """Return the load of a deployment's release that a host had confirmed by its end."""
+    for load in reversed(history.loads):
+        is_release = (load.host, load.release) == (host, deployment.release.number)
+        if is_release and load.confirmed_s <= deployment.ended_s:
+            return load
+    return None
+
+
+def _missing_evidence(history: History, deployment: Deployment, host: str) -> Iterator[_Finding]:
+    """Yield the reasons for which a host should have prevented a success."""
+    load = _confirmed_load(history, deployment, host)
+    if load is None:
+        yield "not-deployed", f"{deployment} has no confirmation of that release from {host}"
+        return
+
+    at_s = load.confirmed_s
+    for program in deployment.release.programs:
+        runs = [
+            run
+            for run in history.runs
+            if (run.program, run.host) == (program, host) and load.at_s <= run.start_s < at_s
+        ]
+        if not runs or _was_failing(history, program, deployment.began_s):
+            continue
+
+        shown = [run for run in runs if _shows_defect(run, at_s)]
+        if shown and program == deployment.release.bad_program:
+            yield "bad-release-succeeded", f"{deployment}, although {shown[0]} cannot work"
+
+        tested_s = (at_s - runs[0].running_s) * _CLOCK_RATE_MAX
+        if at_s < min(runs[0].stopping_s, runs[0].end_s) and tested_s < deployment.healthy_time_s:
+            yield "too-early", f"{deployment} did not wait for the healthy time of {runs[0]}"
+
+
+def _shows_defect(run: Run, at_s: float) -> bool:
+    """Return whether a run of a bad release had failed by a time, or had not been stopped."""
+    return run.has_failed or at_s < min(run.stopping_s, run.end_s)
+
+
+def _was_failing(history: History, program: str, at_s: float) -> bool:
+    """Return whether an optional program had failed, so that its failure is no deterioration."""
+    if history.configuration.programs[program].required:
+        return False
+    return any(
+        min(run.end_s if run.has_failed else NEVER, run.late_s, *run.respawns_s) < at_s
+        or any(lapse.start_s < at_s for lapse in run.lapses)
+        for run in history.runs
+        if run.program == program
+    )
+
+
+def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
+    """Return whether the release, an operator or a failing program explains a failure."""
+    release = deployment.release
+    if release.bad_program or deployment.is_cancelled:
+        return True
+
+    # The files have changed since the preview, or a repair has replaced it.
+    if any(release.copied_s < each.copied_s <= deployment.ended_s for each in history.releases):
+        return True
+
+    group = application_of(release.programs[0])
+    runs = [
+        run
+        for run in history.runs
+        if application_of(run.program) == group
+        and run.start_s <= deployment.ended_s
+        and deployment.began_s <= run.end_s
+    ]
+    if any(run.origin is Origin.SUPERVISORCTL for run in runs):
+        return True
+
+    # An optional program that has never worked is no reason, nor is the release that this replaces.
+    breakdowns = [
+        each
+        for each in history.breakdowns
+        if application_of(each.program) == group
+        and each.start_s <= deployment.ended_s
+        and deployment.began_s <= each.end_s
+    ]
+    defects_s = {load.at_s for load in history.loads if load.at_s < deployment.began_s}
+    hopeless = {each.program for each in breakdowns if each.start_s == 0.0}
+    for each in breakdowns:
+        is_optional = not history.configuration.programs[each.program].required
+        is_everywhere = each.hosts == history.configuration.hosts
+        if each.start_s not in defects_s and not (is_optional and is_everywhere):
+            return True
+
+    # A program has crashed by chance.
+    broken = hopeless | {each.program for each in breakdowns}
+    return any(
+        run.has_failed or run.lapses or any(at_s > deployment.began_s for at_s in run.respawns_s)
+        for run in runs
+        if run.program not in broken
+    )
+
+
+# --- the hosts afterwards ----------------------------------------------------------------------
+
+
+def _wrong_state(history: History, host: str) -> Iterator[_Finding]:
+    state = history.host_states[host]
+    successes = [each for each in history.deployments if each.state is DeploymentState.SUCCEEDED]
+    rules = successes[-1].release.rules if successes else ""
+    if state.rules != rules:
+        yield "wrong-rules", f"{host} has the rules '{state.rules}' instead of '{rules}'"
+
+    loads = [load for load in history.loads if load.host == host]
+    own = [each for each in history.deployments if host in each.hosts]
+    failures = _latest_failures(own)
+    latest = loads[-1]
+    has = f"{host} has release {latest.release}"
+
+    if failures:
+        yield from _after_failure(failures, loads, is_reported=state.is_reported)
+    elif own and host in _took_part(own[-1]):
+        is_new = latest.release == own[-1].release.number
+        if latest.is_by_deployment and not is_new:
+            yield "not-deployed", f"{has} after {own[-1]}"
+
+    # A host is outdated until it loads another definition than the one that it had then.
+    for success in [each for each in successes if each.hosts][-1:]:
+        is_changed = not latest.is_by_deployment and latest.at_s > success.began_s
+        is_accepted = is_changed and latest.release != _release_at(loads, success.began_s)
+        if latest.release < success.release.number and not (state.is_reported or is_accepted):
+            yield "unreported", f"{has} after {success}, and no warning names it"
+
+
+def _latest_failures(deployments: list[Deployment]) -> list[Deployment]:
+    """Return the deployments that have followed the last successful one."""
+    failures: list[Deployment] = []
+    for deployment in deployments:
+        if deployment.state is DeploymentState.SUCCEEDED:
+            failures.clear()
+        else:
+            failures.append(deployment)
+    return failures
+
+
+def _after_failure(
+    failures: list[Deployment], loads: list[Load], *, is_reported: bool
+) -> Iterator[_Finding]:
+    """Check a host whose latest deployments were reverted."""
+    latest = loads[-1]
+    if all(latest.release != each.release.number for each in failures):
+        return
+
+    # A supervisord that has loaded the files by itself does not know the previous release.
+    detail = f"{latest.host} has release {latest.release} after {failures[-1]}"
+    since_s = failures[0].release.copied_s
+    if all(load.is_by_deployment for load in loads if load.at_s >= since_s):
+        yield "not-reverted", detail
+    elif not is_reported:
+        yield "unreported", f"{detail}, and no warning names it"
+
+
+def _release_at(loads: list[Load], at_s: float) -> int:
+    return next((load.release for load in reversed(loads) if load.at_s <= at_s), 1)
