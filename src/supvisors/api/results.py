@@ -761,9 +761,9 @@ class StepBody(TypedDict):
     """One host's part in a deployment.
 
     `state` is `unchanged`, `pending`, `loading`, `starting`, `testing`, `passed`, `confirmed`,
-    `failed`, `reverting`, `reverted` or `skipped`. `detail` is what the host waits for, why it was
-    skipped, or what has failed after it was reverted. `failure` is why the release has failed
-    there.
+    `failed`, `reverting`, `reverted`, `irreversible` or `skipped`. `detail` is what the host waits
+    for, why it was skipped, or what has failed after it was reverted. `failure` is why the release
+    has failed there.
     """
 
     address_name: str

@@ -59,6 +59,8 @@ class StepState(StrEnum):
     FAILED = "failed"
     REVERTING = "reverting"
     REVERTED = "reverted"
+    #: It keeps the failed release, because its supervisord has loaded the files by itself.
+    IRREVERSIBLE = "irreversible"
     #: The deployment went on without it, because it was down or did not respond.
     SKIPPED = "skipped"
 

@@ -481,7 +481,7 @@ def test_only_a_deterioration_reverts_a_release(tmp_path: Path) -> None:
         shop.write(web="v2", other=others("v2"))
         output = shop.run(*UPDATE, "2", status=1)
         assert_mentions(output, "succeeded, but dashboard:dashboard did not work before")
-        assert "not tested, because they are not running: idle:idle" in output
+        assert "not tested, because no updated host runs them: idle:idle" in output
         assert shop.starts() == ["start web v2 alpha"]
 
         # A release that changes nothing else is a repair, which must work.

@@ -97,6 +97,7 @@ def test_a_changed_check_is_tested_against_the_running_process(
 ) -> None:
     write(hosts, program("web", "readiness = tcp=1 within=1"))
     assert_mentions(update(hosts, 1), "web:web fails a new check", "within 1 s", "reverted")
+    assert not hosts.warnings_with("alpha", "checks_not_applied")
 
     # Each host has its own check, and the first attempt does not wait for the period.
     ping = "[supvisors_check:NAME]\ncommand = true\nallow_root = true\n"

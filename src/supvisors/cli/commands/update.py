@@ -32,8 +32,8 @@ from supvisors.domain.deployments import DeploymentState
 from supvisors.text.plain_text import printable
 
 _KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
-#: The warnings that the result of a deployment repeats.
-_STANDBY_WARNINGS: Final = ("host_outdated", "host_unfit")
+#: The warnings that the result of a deployment repeats, because they may be its consequence.
+_STANDBY_WARNINGS: Final = ("host_outdated", "host_unfit", "floating_address_taken")
 
 
 def update(
@@ -251,7 +251,7 @@ def _report_success(agent: AgentClient, record: DeploymentBody, log: Callable[[s
     if not record["still_failing"]:
         log(record["summary"])
     if untested := record["untested"]:
-        log(f"not tested, because they are not running: {all_hosts.names(untested)}")
+        log(f"not tested, because no updated host runs them: {all_hosts.names(untested)}")
     _print_standby_warnings(agent, log)
 
 

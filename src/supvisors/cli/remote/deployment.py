@@ -93,6 +93,8 @@ class Follower:
             self._print_once(host, "updated")
         elif state == StepState.SKIPPED:
             self._print_once(host, f"skipped, because {step['detail']}")
+        elif state == StepState.IRREVERSIBLE:
+            self._print_once(host, f"cannot be reverted, because {step['detail']}")
         elif state == StepState.REVERTED:
             problem = f", but {step['detail']}" if step["detail"] else ""
             self._print_once(host, f"reverted to the previous definitions{problem}")

@@ -54,6 +54,12 @@ class FloatingAddresses:
         return ""
 
     def _holds(self, namespec: str, ip: str) -> bool:
+        # A rename has removed the rules of the old group, so its assignment is no longer updated.
+        if not self._processes.rules.is_managed(namespec.partition(":")[0]):
+            process = self._processes.find(namespec)
+            hosts = process.alive if process is not None else []
+            return any(self._ip_at(namespec, host.name) == ip for host in hosts)
+
         assignment = self._table.get(slot_key(namespec))
         if not isinstance(assignment, Assignment):
             return False

@@ -57,6 +57,7 @@ ROUTINE_CALLS_MAX: Final = 8
 SILENCE_TIMEOUT_S: Final = 60
 #: The names in a command have at most this many characters, so that it fits in one message.
 _NAMES_LENGTH_MAX: Final = 4000
+_AFTER_FAILURE: Final = (StepState.REVERTED, StepState.FAILED)
 
 
 @dataclass(slots=True)
@@ -340,14 +341,16 @@ class Deployments:
             elif poll is not None and poll.report is not None:
                 reports[host] = poll.report
 
+        ended = (h for h, each in reports.items() if each.state in _AFTER_FAILURE)
+        with_release = {host for host in ended if self._programs.has_release(progress.steps[host])}
         if deployment.state.has_ended:
-            with_release = {h for h in reports if self._programs.has_release(progress.steps[h])}
             return Observation(reports, with_release=with_release)
 
         pending = {h: each for h, each in reports.items() if each.state is StepState.PENDING}
         return Observation(
             reports,
             away,
+            with_release=with_release,
             replicating={h for h, each in pending.items() if self._programs.would_start(each)},
             unruled={host for host in pending if not self._has_rules(deployment, host)},
             pending_start=self._programs.pending_start(deployment.groups),

@@ -49,7 +49,8 @@ class Observation:
         away: by host, why it cannot take part, such as "it is down".
         replicating: the pending hosts on which a program that the release adds would start.
         unruled: the hosts that do not use the release's rules yet.
-        with_release: after a failure, the hosts that have the release's definitions loaded.
+        with_release: the hosts that report the end of a failed deployment, and still have the
+            release's definitions loaded.
         pending_start: a phrase such as "shop:web to start" while the master has yet to start a
             program of the changed groups, otherwise ''.
         down: describes a program of these groups that is down and was not before, or is ''.
@@ -369,6 +370,9 @@ def _followed_back(deployment: Deployment, step: HostStep, seen: Observation) ->
     report = seen.reports.get(step.host)
     if report is None or step.state is not StepState.REVERTING:
         return step
+    if report.state is StepState.REVERTED and step.host in seen.with_release:
+        detail = report.revert_failure or "its supervisord has loaded the files since"
+        return replace(step, state=StepState.IRREVERSIBLE, detail=detail)
     if report.state is StepState.REVERTED:
         return replace(step, state=StepState.REVERTED, detail=report.revert_failure)
 

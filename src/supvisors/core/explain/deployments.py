@@ -34,7 +34,9 @@ def summary(progress: Progress) -> str:
         case DeploymentState.REVERTING:
             return f"{subject} {_failure(deployment)} and is being reverted"
         case DeploymentState.REVERTED:
-            return f"{subject} {_failure(deployment)} and was reverted"
+            kept = [step.host for step in progress.in_state(StepState.IRREVERSIBLE)]
+            exception = f", except on {_names(kept)}" if kept else ""
+            return f"{subject} {_failure(deployment)} and was reverted{exception}"
         case DeploymentState.FAILED:
             return f"{subject} {_failure(deployment)} and was kept because of --no-revert"
         case DeploymentState.REPLACED:

@@ -472,6 +472,7 @@ class Orchestrator:
                 for namespec, host in changes:
                     self.standbys.note_report(namespec, host)
                     self.control_loop.mark(self.slots.key_at(namespec, host))
+                    self._mark_address_rivals(namespec)
 
         if self.desired.has_changes:
             records = self.desired.take_changes()
@@ -518,9 +519,7 @@ class Orchestrator:
         if kind in MARK_KINDS:
             self.slots.marks.note_change(name, key[2])
         elif kind == "slot":
-            for _, rival in self.slots.floating_addresses.rivals(name):
-                self.control_loop.mark_program(rival)
-
+            self._mark_address_rivals(name)
             outcome = self.control_loop.get(key)
             may_act = self.control_loop.may_act
             if may_act and outcome is not None and outcome.slot.assignment == self._table.get(key):
@@ -534,6 +533,11 @@ class Orchestrator:
             self.deployments.follow_table(key)
         elif kind == "host" and self._hosts.has_other_stored_labels(key[2]):
             self._coordinator.changed |= self._shared.addresses.set_of([key[2]])
+
+    def _mark_address_rivals(self, namespec: str) -> None:
+        """Evaluate the programs of other groups that wait for a program's floating address."""
+        for _, rival in self.slots.floating_addresses.rivals(namespec):
+            self.control_loop.mark_program(rival)
 
     def _handle_desired_change(self, record: DesiredState) -> None:
         if not record.name:

@@ -1,4 +1,4 @@
-"""Compares the loaded groups with the configuration files, for the warnings after a failed update.
+"""Compares the loaded groups with the configuration files, for the warning after a failed update.
 
 Plain Supervisor reads these files only on request. They may be on a network file system that hangs,
 so a child process parses them. That also leaves supervisord's own options unchanged.
@@ -87,16 +87,11 @@ class FileComparison:
             differing = [n for n in loaded | written if not is_same(loaded.get(n), written.get(n))]
         except ValueError:
             differing = None
-        unread = options.supvisors_unread_options
-        checks = options.supvisors_check_sections
-        result = [differing, options.supvisors_sections, checks, unread, time.process_time()]
+        result = [differing, time.process_time()]
         self._result.write(f"{json.dumps(result)}\n".encode())
 
     def _take_result(self, code: int) -> None:
         if code or self._has_other_configs():
             return
-        self._differing, sections, checks, unread, cpu_s = json.loads(self._result.readline())
-        self._supervisord.options.supvisors_sections = sections
-        self._supervisord.options.supvisors_check_sections = checks
-        self._supervisord.options.supvisors_unread_options = unread
+        self._differing, cpu_s = json.loads(self._result.readline())
         self._next_s = max(self._next_s, time.monotonic() + cpu_s / CPU_SHARE_MAX)

@@ -138,6 +138,12 @@ def test_a_late_failure_reverts_the_failed_host_first_and_the_replicas_in_turn(s
     assert (order, progress.deployment.state) == (["b", "a", "c"], D.REVERTED)
 
 
+def test_a_host_that_has_loaded_the_files_by_itself_is_not_called_reverted() -> None:
+    seen = Observation({"a": StepReport(S.REVERTED)}, with_release={"a"})
+    progress = advance(deployment({"a": S.REVERTING}, state=D.REVERTING), seen)
+    assert (progress.deployment.state, progress.steps["a"].state) == (D.REVERTED, S.IRREVERSIBLE)
+
+
 def test_success_needs_the_confirmation_of_every_host_and_names_what_was_not_tested() -> None:
     progress = deployment({"a": S.PASSED, "b": S.PASSED})
     progress = advance(progress, Observation({"a": PASSED, "b": PASSED}))

@@ -16,6 +16,7 @@ from supvisors.domain.runs import ProgramKind
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.shop import HOSTS, Shop
+from tests.support.rules.harness import book
 
 STORE = '<application name="store"><failover>together</failover></application>'
 
@@ -309,6 +310,18 @@ def test_second_group_gets_a_floating_address_only_when_the_first_releases_it() 
     shop.run_for(5)
     assert shop.where("store:ip") == ("gamma",)
     assert not shop.core.view().notices
+
+
+def test_renamed_group_gets_the_floating_address_after_the_old_one_has_lost_its_rules() -> None:
+    shop = Releases()
+    shop.apply_rules(book(f"<root>{STORE}</root>"))
+    shop.load("gamma", "v1", "store")
+    shop.run_for(10)
+    assert shop.where("store:ip") == ()
+
+    shop.report_states("shop:ip", "beta", S.STOPPING, S.STOPPED)
+    shop.run_for(5)
+    assert shop.where("store:ip") == ("gamma",)
 
 
 @pytest.mark.parametrize("directors", [(), ("alpha",)])
