@@ -437,7 +437,8 @@ def test_corrected_files_replace_a_waiting_update_and_revert_to_the_last_good_re
         with shop.running(*UPDATE, "0") as first:
             shop.wait("start web stuck alpha")
             shop.write(web="broken")
-            assert_mentions(shop.update(status=1), "replaces update 1", "alpha: reverted")
+            output = shop.update("--timeout", "30", status=1)  # less than the check's `within`
+            assert_mentions(output, "replaces update 1", "ImportError", "alpha: reverted")
             assert "replaced by update 2" in first.communicate()[1]
         assert shop.starts() == ["start web broken alpha", "start web v1 alpha"]
 

@@ -38,6 +38,7 @@ UNDER_TEST: Final = frozenset({StepState.LOADING, StepState.STARTING, StepState.
 _HAS_PASSED: Final = frozenset({StepState.PASSED, StepState.CONFIRMED})
 #: The states of a host that may have the release's definitions.
 _HAS_RELEASE: Final = UNDER_TEST | _HAS_PASSED | {StepState.FAILED}
+_NOT_SERVING: Final = frozenset({StepState.LOADING, StepState.STARTING, StepState.FAILED})
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,10 +191,12 @@ def _advance_rollout(progress: Progress, seen: Observation) -> Progress:
         return _wait_for_hosts(progress, unproven, seen)
 
     # After the loss of the host under test, the application fails over before a standby changes.
-    if seen.pending_start:
+    # But the first host must not wait for a start that hangs, which the release may be repairing.
+    pending = progress.in_state(StepState.PENDING)
+    is_first_batch = bool(pending) and not begun and not progress.in_state(StepState.SKIPPED)
+    if seen.pending_start and not is_first_batch:
         return _wait(progress, seen.pending_start, seen)
 
-    pending = progress.in_state(StepState.PENDING)
     if not pending:
         return _finish_rollout(progress, seen)
 
@@ -347,10 +350,10 @@ def _advance_reversal(progress: Progress, seen: Observation) -> Progress:
     open_steps = [step for step in progress.steps.values() if not step.is_closed]
     progress = progress.with_steps(_followed_back(deployment, step, seen) for step in open_steps)
 
-    # A host on which the release has failed serves nobody, and a standby must not take over with
-    # that release. Neither waits for its turn.
+    # A host on which the release has failed or has yet to start serves nobody, and a standby must
+    # not take over with that release. Neither waits for its turn.
     waiting = progress.in_state(*_HAS_RELEASE)
-    due = [step for step in waiting if step.state is StepState.FAILED or step.is_idle]
+    due = [step for step in waiting if step.state in _NOT_SERVING or step.is_idle]
     if not due and not progress.in_state(StepState.REVERTING):
         due = waiting[: deployment.at_a_time]
     progress = progress.with_steps(replace(each, state=StepState.REVERTING) for each in due)

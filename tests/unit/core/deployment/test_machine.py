@@ -90,6 +90,11 @@ def test_the_next_host_waits_and_the_timeout_reverts(seen: Observation) -> None:
     assert late.reason.startswith("--timeout expired while waiting for ")
 
 
+def test_a_repair_does_not_wait_for_the_start_that_hangs() -> None:
+    seen = Observation({"a": SERVING}, pending_start="shop:web to start")
+    assert states_of(advance(deployment({"a": S.PENDING}), seen)) == {"a": S.LOADING}
+
+
 def test_a_timeout_interrupts_neither_an_init_job_nor_a_stop() -> None:
     slow = Observation({"a": StepReport(S.LOADING, is_slow=True)}, unchanged_s=LATE_S)
     progress = advance(deployment({"a": S.LOADING}), slow)
