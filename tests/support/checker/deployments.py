@@ -196,6 +196,10 @@ def _wrong_state(history: History, host: str) -> Iterator[_Finding]:
     latest = loads[-1]
     has = f"{host} has release {latest.release}"
 
+    current = successes[-1].release.number if successes else 1
+    if state.is_reported and latest.release == state.files == current:
+        yield "false-warning", f"{has}, like its files and the cluster, but a warning names it"
+
     if failures:
         yield from _after_failure(failures, loads, is_reported=state.is_reported)
     elif own and host in _took_part(own[-1]):

@@ -428,11 +428,13 @@ class HostState:
         rules: the `Release.rules` that it has stored.
         is_pinned: its supervisord reports that an update is under way for a program.
         is_reported: a warning about an outdated host or a failed update names it.
+        files: the release in its files.
     """
 
     rules: str
     is_pinned: bool
     is_reported: bool
+    files: int
 
 
 @dataclass

@@ -11,9 +11,9 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core import Policy
+from supvisors.core import ClusterView, Policy
 from supvisors.core.deployment.machine import Progress
-from supvisors.domain.deployments import StepState
+from supvisors.domain.deployments import DeploymentState, StepState
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Deployment, History, HostState, Release
 from tests.support.sim.faults import CALM_S, FIRST_FAULT_S, Plan
@@ -26,14 +26,16 @@ from tests.support.sim.workload import BASIC_STRATEGIES, FIRST_DEPLOYMENT_SEED, 
 
 #: The share of the seeds that deploy.
 DEPLOYING_SHARE: Final = 0.4
-#: The default of `--healthy-time`, and a `--timeout` that keeps a seed short.
+#: The default of `--healthy-time`, and a short `--timeout` within which a silent host is skipped.
 HEALTHY_TIME_S: Final = 10
-TIMEOUT_S: Final = 40
+TIMEOUT_S: Final = 70
 #: The operator repeats a command that has begun nothing at this interval, and this often.
 RETRY_S: Final = 4.0
 ATTEMPTS_MAX: Final = 12
 #: How long a run waits for a deployment, before it leaves the decision to the checker.
 WAIT_S: Final = 400.0
+#: This outlasts the time after which a silent host is skipped.
+OUTAGE_MAX_S: Final = 70.0
 
 #: A replica on each host.
 REPLICA: Final = "office", "clock"
@@ -43,7 +45,6 @@ _REPLICA_RULE: Final = ProcessRule(
 _WEB: Final = GROUP, "web"
 _WORKERS: Final = (GROUP, "worker_0"), (GROUP, "worker_1")
 _SERVER: Final = Program(autostart=1.0, autorestart="unexpected")
-_WARNINGS: Final = ("host_outdated", "update_failed")
 
 
 def with_releases(workload: Workload, seed: int) -> Workload:
@@ -79,6 +80,16 @@ def with_releases(workload: Workload, seed: int) -> Workload:
     )
 
 
+def with_short_outages(plan: Plan) -> Plan:
+    """Return a plan without the outages that would go on for minutes after the deployment."""
+    faults = tuple(
+        replace(each, for_s=min(each.for_s, OUTAGE_MAX_S)) if each.for_s < NEVER else each
+        for each in plan.faults
+    )
+    final_event = "crash" if plan.final_event == "outage" else plan.final_event
+    return replace(plan, faults=faults, final_event=final_event)
+
+
 class Deployer:
     """Copies releases to the hosts, calls the real handlers, and records the results.
 
@@ -102,6 +113,7 @@ class Deployer:
         self._history = history
         self._rng = Random(0)
         self._version = Version()
+        self._restores_files = False
         self._busy_until_s = 0.0
         self._by_timestamp: dict[int, Deployment] = {}
 
@@ -122,6 +134,7 @@ class Deployer:
         defect = rng.choice(defects) if rng.random() < 0.45 else ""
         self._later(at_s, partial(self.release, defect, changes_rules=rng.random() < 0.5))
 
+        self._restores_files = rng.random() < 0.7
         if rng.random() < 0.15:
             self._later(at_s + rng.uniform(0.5, 16.0), self.cancel)
         if rng.random() < 0.3:
@@ -234,7 +247,7 @@ class Deployer:
         )
 
     def wait(self) -> None:
-        """Run until the operator has no command left, and the deployments have ended."""
+        """Run until the deployments have ended. After a reversal, the files may be restored."""
         scheduler = self._scheduler
         until_s = scheduler.now_s + WAIT_S
         while scheduler.now_s < until_s and (
@@ -243,6 +256,11 @@ class Deployer:
         ):
             scheduler.run(scheduler.now_s + 1.0)
 
+        states = {each.state for each in self._history.deployments}
+        if self._restores_files and states and DeploymentState.SUCCEEDED not in states:
+            for host in self._hosts.values():
+                host.files.written = Version()
+
     def record_hosts(self) -> None:
         """Record what the deployments have left on the hosts, if a master can warn about it."""
         states = self._history.host_states
@@ -250,11 +268,22 @@ class Deployer:
         if not self._history.deployments or not (masters := self._masters()):
             return
 
-        titles = [each.title for each in masters[0].view.notices if each.code in _WARNINGS]
+        view = masters[0].view
         for name, host in self._hosts.items():
             if host.supervisord is not None:
                 states[name] = HostState(
                     rules=host.stored_rules.sections,
                     is_pinned=any(each.update for each in host.supervisord.runs.programs.reports()),
-                    is_reported=any(name in title for title in titles),
+                    is_reported=_is_reported(view, name),
+                    files=host.files.written.number,
                 )
+
+
+def _is_reported(view: ClusterView, host: str) -> bool:
+    """Return whether a warning names a host as outdated, or as having a failed release."""
+    if any(each.code == "host_outdated" and host in each.title for each in view.notices):
+        return True
+
+    failed = {each.item for each in view.notices if each.code == "update_failed"}
+    steps = (each.steps[host] for each in view.deployments if host in each.steps)
+    return any(str(step.number) in failed and not step.is_closed for step in steps)

@@ -26,7 +26,7 @@ from tests.support.checker.check import check
 from tests.support.checker.report import Report
 from tests.support.sim.addresses import with_addresses
 from tests.support.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
-from tests.support.sim.deployments import Deployer, with_releases
+from tests.support.sim.deployments import Deployer, with_releases, with_short_outages
 from tests.support.sim.director_changes import DirectorChanges
 from tests.support.sim.durability import Durability
 from tests.support.sim.equivalence import check_equivalence, is_reconciled
@@ -180,7 +180,10 @@ class World:
         if self.plan.may_be_silent:  # there is no master without enough agents
             self.workload = replace(self.workload, quorum=None)
         self.plan = with_lasting_faults(self.plan, self.workload, seed)
-        self.plan = with_fast_ticks(self.plan, seed)
+        if self.workload.released:
+            self.plan = with_short_outages(self.plan)
+        else:
+            self.plan = with_fast_ticks(self.plan, seed)
 
     def _random_workload(self, seed: int) -> Workload:
         names = tuple(self.plan.lists)
