@@ -60,6 +60,11 @@ def test_good_release_reaches_all_hosts_without_a_move() -> None:
     assert releases(world) == [2, 2, 2]
     assert [run.host for run in world.history.runs] == ["beta", "beta"]
 
+    # The standbys load side by side, without the healthy time.
+    _, first, second = (load for load in world.history.loads if load.release == 2)
+    assert second.at_s < first.at_s + 0.1
+    assert world.history.deployments[0].ended_s < first.at_s + 2.0
+
 
 def test_host_that_misses_a_release_is_reported() -> None:
     world = play(Script(missed=("gamma",), healed_s=1.0), SUCCEEDED)
@@ -96,6 +101,12 @@ def test_application_fails_over_with_the_old_release_when_the_host_under_test_di
     load = next(each for each in world.history.loads if (each.host, each.release) == ("gamma", 2))
     assert failover.passed_s < load.at_s
     assert serving(world) == ["gamma"]
+
+
+def test_standbys_wait_for_an_active_host_whose_agent_is_silent() -> None:
+    event = fault("kill agent", "beta", 90.0)
+    world = play(Script(StepState.TESTING, event, "crashes soon", healed_s=75.0), REVERTED)
+    assert {load.host for load in world.history.loads if load.release == 2} == {"beta"}
 
 
 def test_host_that_was_cut_off_and_has_reverted_is_reported_after_the_success() -> None:

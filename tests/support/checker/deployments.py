@@ -10,9 +10,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from supvisors.domain.deployments import DeploymentState
+from tests.support.checker.failures import HOST_ENDINGS
 from tests.support.checker.history import (
     NEVER,
     Deployment,
+    Ending,
     FaultKind,
     History,
     Load,
@@ -74,6 +76,7 @@ def _wrong_results(cluster: HistoryView, deployment: Deployment) -> Iterator[_Fi
     if deployment.state is DeploymentState.SUCCEEDED:
         for host in _took_part(deployment):
             yield from _missing_evidence(cluster.history, deployment, host)
+        yield from _ignored_failures(cluster, deployment)
     elif is_calm and not _has_reason_to_fail(cluster.history, deployment):
         yield "good-release-failed", f"{deployment} had a good release, and there was no fault"
 
@@ -115,6 +118,28 @@ def _missing_evidence(history: History, deployment: Deployment, host: str) -> It
         tested_s = (at_s - runs[0].running_s) * _CLOCK_RATE_MAX
         if at_s < min(runs[0].stopping_s, runs[0].end_s) and tested_s < deployment.healthy_time_s:
             yield "too-early", f"{deployment} did not wait for the healthy time of {runs[0]}"
+
+
+def _ignored_failures(cluster: HistoryView, deployment: Deployment) -> Iterator[_Finding]:
+    """Yield a finding if a bad release has run on a host that was skipped, but was never lost."""
+    history = cluster.history
+    program = deployment.release.bad_program
+    if not program or not history.configuration.programs[program].single:
+        return
+
+    for load in history.loads:
+        is_lost = any(at_s <= deployment.ended_s for at_s in cluster.timeline.losses_s(load.host))
+        is_bad = load.is_by_deployment and load.release == deployment.release.number
+        if is_lost or not is_bad or load.host not in deployment.skipped:
+            continue
+
+        # It is the last run that the master can have known.
+        runs = [r for r in history.runs if r.program == program and r.start_s <= deployment.ended_s]
+        for run in runs[-1:]:
+            is_stopped = run.ending in (Ending.STOPPED_BY_AGENT, Ending.STOPPED_BY_SUPERVISORCTL)
+            is_down = run.ending in HOST_ENDINGS
+            if run.host == load.host and run.start_s >= load.at_s and not (is_stopped or is_down):
+                yield "bad-release-succeeded", f"{deployment}, although {run} cannot work"
 
 
 def _shows_defect(run: Run, at_s: float) -> bool:

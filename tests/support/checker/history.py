@@ -253,6 +253,8 @@ class Origin(Enum):
     AGENT = auto()
     SUPERVISORCTL = auto()
     AUTOSTART = auto()
+    #: A deployment had stopped the program, and its host has waited in vain for a master.
+    UPDATE = auto()
 
 
 class Ending(Enum):

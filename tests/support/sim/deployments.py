@@ -207,7 +207,7 @@ class Deployer:
 
     def _masters(self) -> list[Agent]:
         agents = (host.agent for host in self._hosts.values() if host.agent is not None)
-        return [each for each in agents if each.last_heartbeat and each.last_heartbeat.leads]
+        return [each for each in agents if _is_master(each)]
 
     def sample(self) -> None:
         """Record the deployments that a master has committed."""
@@ -277,6 +277,11 @@ class Deployer:
                     is_reported=_is_reported(view, name),
                     files=host.files.written.number,
                 )
+
+
+def _is_master(agent: Agent) -> bool:
+    master = agent.core._coordinator.leadership.master
+    return master is not None and master.name == agent.host.address
 
 
 def _is_reported(view: ClusterView, host: str) -> bool:

@@ -315,8 +315,8 @@ class DeployingSupervisord(Supervisord):
         return was_active
 
     def start_for_update(self, key: Key) -> None:
-        """Start a process without a master. To the checker, that is like `autostart`."""
-        self._start(key, BY_UPDATE, Origin.AUTOSTART)
+        """Start a process that the deployment has stopped, because no master does."""
+        self._start(key, BY_UPDATE, Origin.UPDATE)
 
     def replace_processes(self, group: str, replaced: list[Key]) -> None:
         """Report a group's new definition, in which some processes are new."""

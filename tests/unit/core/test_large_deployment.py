@@ -131,13 +131,13 @@ class Fleet(CoreWithManyPeers):
 
 
 def test_thousand_standbys_load_side_by_side_with_a_constant_amount_of_writes_each() -> None:
-    small = Fleet(10, has_replicas=False, healthy_time_s=10)
-    large = Fleet(1000, has_replicas=False, healthy_time_s=10)
+    small = Fleet(10, has_replicas=False, healthy_time_s=3)
+    large = Fleet(1000, has_replicas=False, healthy_time_s=3)
     assert large.written_bytes / 1000 <= small.written_bytes / 10
 
     active_s, *standbys_s = sorted(large.loaded_s.values())
-    assert standbys_s[0] >= active_s + 10
-    assert standbys_s[-1] < standbys_s[0] + 10
+    assert standbys_s[0] >= active_s + 3
+    assert standbys_s[-1] < standbys_s[0] + 3
 
 
 def test_replicas_that_load_in_turn_need_a_constant_amount_of_writes_each() -> None:

@@ -84,10 +84,12 @@ class _Driving:
 
     Attributes:
         changed_s: when the latest deployment or one of its steps last changed its state.
+        is_finished: all deployments have ended, and all their steps are closed.
     """
 
     changed_s: float
     due_s: float | None
+    is_finished: bool = False
     polls: dict[str, _Poll] = field(default_factory=dict)
 
 
@@ -299,12 +301,16 @@ class Deployments:
             self._driving = _Driving(now_s, now_s)
         driving = self._driving
         is_due = is_tick if driving.due_s is None else now_s >= driving.due_s
-        if not is_due:
+        if not is_due or driving.is_finished:
             return
 
         deployments = self._read(self._table.get)
         is_running = any(not each.deployment.state.has_ended for each in deployments)
         driving.due_s = now_s + POLL_PERIOD_S if is_running else None
+
+        # A large cluster would otherwise read thousands of old records at each tick.
+        steps = (step for each in deployments for step in each.steps.values())
+        driving.is_finished = not is_running and all(step.is_closed for step in steps)
 
         # Whether a start is pending is not known while the reconciler has work left.
         if self._control_loop.is_up_to_date:
@@ -347,6 +353,7 @@ class Deployments:
             return Observation(reports, with_release=with_release)
 
         pending = {h: each for h, each in reports.items() if each.state is StepState.PENDING}
+        silent = {host for host in away if not self._hosts.get(host).is_gone}
         return Observation(
             reports,
             away,
@@ -354,6 +361,7 @@ class Deployments:
             replicating={h for h, each in pending.items() if self._programs.would_start(each)},
             unruled={host for host in pending if not self._has_rules(deployment, host)},
             pending_start=self._programs.pending_start(deployment.groups),
+            silent_holder=self._programs.held_by(deployment.groups, silent),
             down=self._programs.newly_down(deployment),
             unmet=self._programs.unmet(pending) if len(pending) == len(reports) else "",
             unchanged_s=self._clock.now - driving.changed_s,

@@ -54,6 +54,8 @@ class Observation:
             release's definitions loaded.
         pending_start: a phrase such as "shop:web to start" while the master has yet to start a
             program of the changed groups, otherwise ''.
+        silent_holder: a phrase such as "a response from beta, which has shop:web" while a program
+            of these groups stays on a host that is away but not lost, otherwise ''.
         down: describes a program of these groups that is down and was not before, or is ''.
         unmet: describes a working program that could not start again after a restart, or is ''.
         unchanged_s: for how long neither the deployment nor a step has changed its state.
@@ -65,6 +67,7 @@ class Observation:
     unruled: Set[str] = frozenset()
     with_release: Set[str] = frozenset()
     pending_start: str = ""
+    silent_holder: str = ""
     down: str = ""
     unmet: str = ""
     unchanged_s: float = 0.0
@@ -196,6 +199,11 @@ def _advance_rollout(progress: Progress, seen: Observation) -> Progress:
     is_first_batch = bool(pending) and not begun and not progress.in_state(StepState.SKIPPED)
     if seen.pending_start and not is_first_batch:
         return _wait(progress, seen.pending_start, seen)
+
+    # While the agent of the active host is down, its application does not fail over. The standbys
+    # would pass without a test, although the release may have crashed on that host.
+    if seen.silent_holder:
+        return _wait(progress, seen.silent_holder, seen)
 
     if not pending:
         return _finish_rollout(progress, seen)

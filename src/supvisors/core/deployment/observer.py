@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import Final
 
 from supvisors.core.control_loop.loop import ControlLoop
@@ -10,7 +10,7 @@ from supvisors.core.protocol.records import CauseKind, Deployment, HostStep
 from supvisors.core.reconciler.model import FAILURES, Reason, SlotOutcome, State
 from supvisors.core.shared import Shared
 from supvisors.domain.deployments import StepReport
-from supvisors.domain.runs import Phase
+from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 _STARTING: Final = frozenset({State.WAITING, State.STARTABLE, State.STARTING})
 _PREVENTED: Final = frozenset({State.BLOCKED, State.UNSCHEDULABLE})
@@ -67,6 +67,17 @@ class ProgramObserver:
             # Its host may be declared lost in a moment, and then it fails over.
             if status.reason is Reason.HOST_UNREACHABLE and not outcome.slot.replica:
                 return f"{namespec} to fail over"
+        return ""
+
+    def held_by(self, groups: Iterable[str], hosts: Set[str]) -> str:
+        """Return a phrase for one of these hosts that has a single program's run, or ''."""
+        for outcome in self._outcomes(groups):
+            slot = outcome.slot
+            run = slot.run
+            if run is None or run.address not in hosts or slot.replica or slot.rule.schedule:
+                continue
+            if run.phase in ACTIVE_PHASES or run.phase is Phase.STOPPED_BY_UPDATE:
+                return f"a response from {run.address}, which has {slot.namespec}"
         return ""
 
     def down(self, groups: Iterable[str]) -> Iterator[SlotOutcome]:
