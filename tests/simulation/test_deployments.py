@@ -29,7 +29,7 @@ def play(script: Script, result: DeploymentState) -> World:
     world = script.world()
     outcome = run_world(world)
     assert not outcome.failures, outcome
-    assert world.history.deployments[-1].state is result, world.history.deployments[-1]
+    assert world.history.deployments[-1].state == result, world.history.deployments[-1]
     return world
 
 
@@ -156,7 +156,7 @@ def test_release_is_tested_on_the_standby_to_which_the_application_has_moved() -
 def test_repair_replaces_a_deployment_that_waits_for_its_release() -> None:
     script = Script(StepState.STARTING, lambda world: world.deployer.release(), "never ready")
     world = play(script, SUCCEEDED)
-    assert world.history.deployments[0].state is DeploymentState.REPLACED
+    assert world.history.deployments[0].state == DeploymentState.REPLACED
     assert releases(world) == [3, 3, 3]
 
 

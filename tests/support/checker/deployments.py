@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from supvisors.domain.deployments import DeploymentState
 from tests.support.checker.failures import HOST_ENDINGS
 from tests.support.checker.history import (
     NEVER,
@@ -73,7 +72,7 @@ def _wrong_results(cluster: HistoryView, deployment: Deployment) -> Iterator[_Fi
     if is_calm and deployment.skipped:
         yield "skipped", f"{deployment} went on without {deployment.skipped[0]}, which had no fault"
 
-    if deployment.state is DeploymentState.SUCCEEDED:
+    if deployment.has_succeeded:
         for host in _took_part(deployment):
             yield from _missing_evidence(cluster.history, deployment, host)
         yield from _ignored_failures(cluster, deployment)
@@ -210,7 +209,7 @@ def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
 
 def _wrong_state(history: History, host: str) -> Iterator[_Finding]:
     state = history.host_states[host]
-    successes = [each for each in history.deployments if each.state is DeploymentState.SUCCEEDED]
+    successes = [each for each in history.deployments if each.has_succeeded]
     rules = successes[-1].release.rules if successes else ""
     if state.rules != rules:
         yield "wrong-rules", f"{host} has the rules '{state.rules}' instead of '{rules}'"
@@ -244,7 +243,7 @@ def _latest_failures(deployments: list[Deployment]) -> list[Deployment]:
     """Return the deployments that have followed the last successful one."""
     failures: list[Deployment] = []
     for deployment in deployments:
-        if deployment.state is DeploymentState.SUCCEEDED:
+        if deployment.has_succeeded:
             failures.clear()
         else:
             failures.append(deployment)

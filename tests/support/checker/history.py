@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
-from supvisors.domain.deployments import DeploymentState
 from supvisors.domain.model import (
     FAILED_HEALTH,
     ApplicationRule,
@@ -403,7 +402,7 @@ class Deployment:
     Attributes:
         hosts: those on which it has something to change.
         skipped: those that it has gone on without.
-        reason: why it has failed. It appears in messages only.
+        state, reason: as they are shown to the operator. They appear in messages only.
     """
 
     number: int
@@ -412,7 +411,8 @@ class Deployment:
     healthy_time_s: float
     began_s: float
     ended_s: float = NEVER
-    state: DeploymentState = DeploymentState.RUNNING
+    has_succeeded: bool = False
+    state: str = "running"
     skipped: tuple[str, ...] = ()
     is_cancelled: bool = False
     reason: str = ""

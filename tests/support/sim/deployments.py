@@ -225,10 +225,11 @@ class Deployer:
 
         # A former master may still show an earlier state.
         deployment = self._by_timestamp[record.timestamp]
-        if deployment.state.has_ended and not record.state.has_ended:
+        if deployment.ended_s < NEVER and not record.state.has_ended:
             return
         if record.state.has_ended:
             deployment.ended_s = min(deployment.ended_s, now_s)
+        deployment.has_succeeded = record.state is DeploymentState.SUCCEEDED
         deployment.state = record.state
         deployment.reason = record.reason
         deployment.is_cancelled = record.is_cancelled
@@ -256,8 +257,9 @@ class Deployer:
         ):
             scheduler.run(scheduler.now_s + 1.0)
 
-        states = {each.state for each in self._history.deployments}
-        if self._restores_files and states and DeploymentState.SUCCEEDED not in states:
+        deployments = self._history.deployments
+        has_failed = bool(deployments) and not any(each.has_succeeded for each in deployments)
+        if self._restores_files and has_failed:
             for host in self._hosts.values():
                 host.files.written = Version()
 
