@@ -32,6 +32,7 @@ import {
   seenBy,
   streamProblem,
 } from "./state/cluster";
+import { deploymentsText } from "./state/deployments";
 import { formatDuration, pluralize, type Tone } from "./state/format";
 import { linkTo, linkToDetail, TABS, VIEWS, view } from "./state/route";
 import { hostsDown } from "./state/summary";
@@ -62,6 +63,7 @@ const TAB_ICONS = {
 const clusterHealth = computed(() => clusterSummary.value.cluster_health);
 const problemCount = computed(() => clusterSummary.value.problems.length);
 const worstProblem = computed(() => clusterSummary.value.problems[0]?.title);
+const updates = computed(() => deploymentsText());
 
 const problemsText = () =>
   problemCount.value ? pluralize(problemCount.value, "problem") : "No problems";
@@ -190,7 +192,8 @@ function urgentMessage(): Message | undefined {
 /** Returns the message that is shown when there is no urgent one. */
 function routineMessage(): Message {
   if (freshness.value === "locked") return ["rest", "Sign in to see the cluster."];
-  if (!problemCount.value || view.value === "overview") return ["rest", `${problemsText()}.`];
+  if (!problemCount.value || view.value === "overview")
+    return ["rest", `${problemsText()}. ${updates.value}`.trimEnd()];
   return [
     problemTone(),
     <>

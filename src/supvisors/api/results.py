@@ -267,7 +267,28 @@ class ExaminationBody(TypedDict):
     is_finished: bool
 
 
-class OverviewBody(AssessmentBody, StandbysPart):
+class DeploymentStatusBody(TypedDict):
+    """The progress or the result of a deployment. `DeploymentBody` describes the keys.
+
+    `has_warning` means that one of the `warnings` repeats its `summary`.
+    """
+
+    number: int
+    state: str
+    has_ended: bool
+    summary: str
+    groups: list[str]
+    ended_at: int
+    has_warning: bool
+
+
+class DeploymentsPart(TypedDict, total=False):
+    """The deployments that are running or have a warning, and the latest one for ten minutes."""
+
+    deployments: list[DeploymentStatusBody]
+
+
+class OverviewBody(AssessmentBody, StandbysPart, DeploymentsPart):
     """The keys that the status and the summary share."""
 
     master: str
@@ -351,14 +372,15 @@ class AvailabilityBody(TypedDict):
 
 
 class HistoryEntryBody(TypedDict):
-    """One history entry about a host, an election, a plan, a conflict, a command or a crash.
+    """One history entry about a host, election, plan, conflict, command, update or crash.
 
     `failure` is true if the entry reports a failure, such as a lost host or a conflict.
     `code` names the event, such as `host_lost`.
     An entry of the kind `crash` stands for `count` crashes on the host `address`, from `first_ms`
     to `date_ms`. A further crash replaces it with an entry that has the same `first_ms`.
     Other entries may have a new `state`, the code of a `cause`, and the `address` of the host
-    concerned. Their `first_ms` is that host's last heartbeat, or when an outage was detected.
+    concerned. Their `first_ms` is that host's last heartbeat, when an outage was detected, or when
+    an update began or ended.
     """
 
     date_ms: int

@@ -189,7 +189,7 @@ class ProcessFacts:
             ended.spawn_error,
             restarts,
             cause.text,
-            str(cause.code),
+            str(cause.published_code),
             cause.previous_address,
         )
 

@@ -53,7 +53,7 @@ class HistoryEntry(NamedTuple):
     Attributes:
         t_ms: the POSIX time in ms.
         kind: `address`, `loss`, `process`, `master`, `supvisors`, `plan`, `conflict`, `operator`,
-            `outage` or `crash`.
+            `update`, `outage` or `crash`.
         who: the subject, such as a host or a process; '' for the whole cluster.
         what, why: a description and its cause. The cause may be empty. For the kind `process`,
             `what` is the name of the state that is assumed for the process.

@@ -8,7 +8,7 @@ bounded number of them is held in memory, and also in the journal if there is on
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -38,6 +38,8 @@ LOOP_GAP_MS: Final = 3_600_000
 PAUSED_LOOP_GAP_MS: Final = 48 * 3_600_000
 #: An event that is this old was fetched after an outage, so its own time in seconds is better.
 FETCHED_AFTER_MS: Final = 3000
+#: These entries are derived from stored records, so an agent may offer the same one many times.
+UPDATE_KIND: Final = "update"
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +115,9 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "process_fatal": _Template("plan", "{process}", "was marked FATAL", "{why}", is_failure=True),
     "retries_began": _Template("plan", "{process}", "is being retried", "{why}", is_failure=True),
     "retries_ended": _Template("plan", "{process}", "has started"),
+    "update_began": _Template(UPDATE_KIND, "", "{text}", "{why}"),
+    "update_ended": _Template(UPDATE_KIND, "", "{text}", "{why}"),
+    "update_failed": _Template(UPDATE_KIND, "", "{text}", "{why}", is_failure=True),
     "conflict_detected": _Template(
         "conflict", "{process}", "runs on more hosts than its rule allows", is_failure=True
     ),
@@ -147,9 +152,11 @@ class SystemHistory:
 
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
-        for entry in self._entries:
+        older = tuple(journal.history)
+        newer = [entry for entry in self._entries if not _is_known_update(entry, older)]
+        for entry in newer:
             journal.add_history(entry)
-        self._entries = BoundedHistory((*journal.history, *self._entries))
+        self._entries = BoundedHistory((*older, *newer))
         self._journal = journal
 
     def add(self, log_entry: LogEntry) -> None:
@@ -177,7 +184,19 @@ class SystemHistory:
             state=str(state),
             cause=str(facts.get("cause") or ""),
         )
-        self._append_unless_repeated(entry)
+        if entry.kind == UPDATE_KIND:
+            self._append_update(entry)
+        else:
+            self._append_unless_repeated(entry)
+
+    def _append_update(self, entry: HistoryEntry) -> None:
+        if _is_known_update(entry, self._entries):
+            return
+
+        # This agent was not running at the time.
+        if entry.t_ms > entry.first_ms + FETCHED_AFTER_MS:
+            entry = entry._replace(t_ms=entry.first_ms)
+        self._append(entry)
 
     def add_outages(self, now_ms: int, health: Mapping[str, str]) -> None:
         """Add an entry for each outage that has ended. `health` is empty while it is unknown."""
@@ -243,6 +262,14 @@ class SystemHistory:
         count = count + 1 if entry.t_ms < last_ms + REPEAT_GAP_MS else 1
         self._repeats[entry.who, entry.what] = count, entry.t_ms
         return count
+
+
+def _is_known_update(entry: HistoryEntry, known: Iterable[HistoryEntry]) -> bool:
+    """Return whether an entry is about an update, and is among the known ones."""
+    if entry.kind != UPDATE_KIND:
+        return False
+    identity = entry.code, entry.first_ms, entry.what
+    return any((each.code, each.first_ms, each.what) == identity for each in known)
 
 
 def _render(template: str, facts: Mapping[str, LogValue]) -> str:

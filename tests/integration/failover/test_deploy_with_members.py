@@ -47,6 +47,8 @@ def test_a_good_release_is_kept_and_a_bad_one_is_reverted(topology: str, tmp_pat
 
         output = deploy(hosts, web("v2", 20), 1, status=0)
         assert output.index("beta: updated") < output.index("gamma: updated")
+        member = hosts.by_name["beta"].conf
+        wait_for(lambda: "update 1 of web succeeded" in run("status", "-c", member).stdout)
 
         output = deploy(hosts, web("bad", 30, "echo KeyError; sleep 0.5; exit 1"), 600, status=1)
         assert_mentions(output, "KeyError", "rules: reverted", "update 2 of web failed on beta")

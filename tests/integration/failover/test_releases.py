@@ -7,6 +7,7 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from datetime import timedelta
 from itertools import groupby
 from pathlib import Path
 from typing import Any, BinaryIO, Final
@@ -14,6 +15,7 @@ from typing import Any, BinaryIO, Final
 import pytest
 
 from supvisors.cli.setup.interpreter_search import running_with
+from supvisors.cli.show.event_stream import EventQuery, show_events
 from supvisors.plugin.update import file_comparison
 from tests.support.cli.harness import run, start
 from tests.support.live.cluster import LiveCluster
@@ -110,6 +112,30 @@ class Shop:
 
     def record(self) -> Any:
         return self.hosts.by_name[self.hosts.names[-1]].rpc().supvisors.get_deployment()
+
+    def states_with_cause(self, cause: str) -> dict[str, list[str]]:
+        """Return, by program, the states of the stored events that have this cause."""
+        states: dict[str, list[str]] = {}
+
+        def collect(event: Any) -> None:
+            if event.facts is not None and event.facts.cause == cause:
+                states.setdefault(event.body.name, []).append(event.body.state.name)
+
+        query = EventQuery(
+            host="127.0.0.1",
+            port=self.hosts.by_name[self.hosts.names[-1]].event_port,
+            curve=None,
+            headers=("event",),
+            since=timedelta(hours=1),
+            application=None,
+            process=None,
+            address=None,
+            follow=False,
+            count=None,
+            seconds=TIMEOUT_S,
+        )
+        show_events(query, collect)
+        return states
 
     def wait_result(self, state: str) -> None:
         wait_for(lambda: self.record()["has_ended"], lambda: str(self.record()))
@@ -219,6 +245,41 @@ def test_a_bad_release_is_reverted_in_place_or_kept_there(tmp_path: Path) -> Non
         shop.write(web="v3")
         shop.update()
         assert set(shop.journal()) - {"start web broken alpha"} == {"start web v3 alpha"}
+
+
+def test_status_history_and_events_show_an_update_and_its_reversal(tmp_path: Path) -> None:
+    def updates(host: str) -> list[tuple[str, bool]]:
+        entries = shop.hosts.by_name[host].rpc().supvisors.get_history(600)
+        return [(each["what"], each["failure"]) for each in entries if each["kind"] == "update"]
+
+    with open_shop(tmp_path, "db web worker") as shop:
+        shop.write(web="v2", worker="v2")
+        with shop.running(*UPDATE, "600"):
+            shop.wait("start web v2 alpha")
+            shop.wait_step("alpha", "testing")
+        progress = "update 1 of shop is running: 0 of 3 hosts updated, alpha is waiting for shop"
+        assert_mentions(shop.run("status"), "Supvisors  Progressing", progress)
+
+        (tmp_path / "web.v2.alpha").touch()
+        shop.wait_result("reverted")
+        result = shop.record()["summary"]
+        assert shop.run("status").count(result) == 1
+        assert "restarted after shop:web" not in shop.run("history")
+
+        assert shop.states_with_cause("revert") == {
+            "web": ["STOPPED", "STARTING", "RUNNING"],
+            "worker0": ["STOPPING", "STOPPED", "STARTING", "RUNNING"],
+        }
+
+        # The result stays without its warning, and a new master does not repeat the history.
+        shop.write(web="v1", worker="v1")
+        shop.wait_unrestored()
+        assert shop.run("status").count(result) == 1
+        shop.hosts.by_name["alpha"].ctl("restart", "supvisors")
+        shop.hosts.wait_operation()
+        shop.hosts.wait_consistent()
+        expected = [("Update 1 of shop began", False), (f"U{result[1:]}", True)]
+        assert [updates(host) for host in shop.hosts.names] == [expected] * 3
 
 
 @pytest.mark.parametrize("loaded_by", ["reboot in the trial", "reboot", "reload", "update"])

@@ -119,6 +119,64 @@ def test_stop_for_an_update_is_no_outage_before_the_control_loop_has_evaluated_i
     assert assess_health(cluster.core.view()).applications["shop"] in ("Healthy", "Progressing")
 
 
+def replaced_service(rule: ProcessRule) -> ManagedCluster:
+    """Return a cluster in which an update has restarted a service that was ready, on alpha."""
+    cluster = ManagedCluster({WEB: replace(rule, addresses=("alpha", "beta"))})
+    cluster.execute_all()
+    report_check(cluster, CheckOutcome.PASSED)
+    cluster.update("alpha", ["web"])
+    cluster.execute_all()
+    return cluster
+
+
+def report_check(cluster: ManagedCluster, outcome: CheckOutcome) -> None:
+    tap = cluster.taps["alpha"]
+    run = tap.runs.run(WEB)
+    assert run is not None
+    tap.runs.health.record_check(WEB, run.execution_id, outcome, "")
+    record = tap.changed_reports()
+    assert record is not None
+    cluster.deliver("alpha", record)
+
+
+def health_after(cluster: ManagedCluster, seconds: int) -> HealthLevel:
+    cluster.run_for(seconds)
+    return assess_health(cluster.core.brief_view()).applications["shop"]
+
+
+def test_only_copy_is_down_if_it_is_not_ready_10_s_after_an_update() -> None:
+    cluster = replaced_service(SERVICE)
+    assert health_after(cluster, 6) == "Progressing"
+    assert health_after(cluster, 6) == "Down"
+    report_check(cluster, CheckOutcome.PASSED)
+    assert health_after(cluster, 1) == "Healthy"
+    report_check(cluster, CheckOutcome.WITHDRAWN)
+    assert health_after(cluster, 1) == "Progressing"
+
+
+def test_slow_start_after_an_update_is_no_outage_while_another_replica_is_ready() -> None:
+    cluster = replaced_service(replace(SERVICE, single=False))
+    assert health_after(cluster, 20) == "Progressing"
+
+
+@pytest.mark.slow
+def test_slow_first_start_and_slow_restart_by_an_operator_raise_no_alarm() -> None:
+    alarms = watched(SERVICE)
+    alarms.seconds(15)
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.PASSED)
+    alarms.cluster.request("alpha", "restart_process", WEB)
+    alarms.seconds(15)
+    assert alarms.states() == []
+
+
+def test_stop_by_an_operator_ends_the_outage_of_an_update() -> None:
+    cluster = replaced_service(SERVICE)
+    assert health_after(cluster, 12) == "Down"
+    cluster.handle_input(MasterRequest(1, Request("stop_application", ("shop",))))
+    cluster.execute_all()
+    assert health_after(cluster, 12) == "Healthy"
+
+
 @pytest.mark.parametrize(("is_required", "level"), [(True, "Down"), (False, "Degraded")])
 def test_release_that_crashes_at_its_start_is_down_while_supervisor_retries(
     is_required: bool, level: str

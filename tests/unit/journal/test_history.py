@@ -91,6 +91,23 @@ def test_failures_are_marked_and_stay_marked_after_a_restart(tmp_path: Path) -> 
     harness.close()
 
 
+@pytest.mark.parametrize("is_opened_late", [False, True])
+def test_result_of_an_update_is_listed_once_at_its_own_time(
+    tmp_path: Path, is_opened_late: bool
+) -> None:
+    ended_ms = (int(time.time()) - 60) * 1000
+    result = note("update_failed", text="Update 1 failed", why="", first_ms=ended_ms)
+    for _ in range(3):
+        harness = JournalHarness(tmp_path)
+        history = SystemHistory(None if is_opened_late else harness.journal)
+        history.add(result)
+        history.add(result)
+        if is_opened_late:
+            history.attach(harness.journal)
+        assert [(each.t_ms, each.is_failure) for each in history.since(0)] == [(ended_ms, True)]
+        harness.close()
+
+
 def test_acquiring_the_lease_is_not_reported_as_a_missing_master() -> None:
     history = SystemHistory(None)
     history.add(note("lease_acquired", token=7))

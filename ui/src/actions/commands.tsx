@@ -59,8 +59,9 @@ function endOf({ command }: Action, streamBefore: string): string | false {
 }
 
 function answered({ done, detail, request, result }: Results[Action["command"]]): Result {
+  const isObject = result && typeof result === "object";
   const messages =
-    result && "changed" in result && "message" in result ? [result.message, ...result.notes] : [];
+    isObject && "changed" in result && "message" in result ? [result.message, ...result.notes] : [];
   const text = [detail, ...messages, `request ${request}`].filter(Boolean).join(" · ");
   return done === false ? ["bad", "failed", text] : ["good", done ? "done" : "accepted", text];
 }

@@ -21,6 +21,7 @@ import { WhatIf } from "../components/WhatIf";
 import { RuleText, Sheet } from "../detail/Panel";
 import { applications, clusterSummary, processes, revision, rulesDigest } from "../state/cluster";
 import { copiesIn } from "../state/copies";
+import { deploymentsText } from "../state/deployments";
 import { pluralize } from "../state/format";
 import { buildGraph, type GraphNode, inStartOrder } from "../state/graph";
 import { useQuery } from "../state/query";
@@ -93,6 +94,11 @@ function OwnStandbys({ name }: { name: string }) {
   const all = clusterSummary.value.standbys ?? {};
   const hosts = Object.hasOwn(all, name) ? all[name] : undefined;
   return hosts ? <Standbys label="Ready standbys" hosts={hosts} /> : null;
+}
+
+function OwnDeployments({ name }: { name: string }) {
+  const text = deploymentsText(name);
+  return text ? <p class="deployments">{text}</p> : null;
 }
 
 function OneApplication({ name }: { name: string }) {
@@ -173,6 +179,7 @@ function OneApplication({ name }: { name: string }) {
             {copiesText(copiesIn(name))} running
           </Progress>
           <OwnStandbys name={name} />
+          <OwnDeployments name={name} />
         </div>
         <ActionBar
           place={`application:${name}`}

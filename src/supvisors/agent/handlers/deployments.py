@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Mapping
+import time
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -20,10 +21,17 @@ from supvisors.agent.handlers.context import (
 )
 from supvisors.agent.handlers.remote import checked
 from supvisors.agent.handlers.rules_update import check_sections, describe_rules
-from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody, StepBody
+from supvisors.api.results import (
+    DeploymentBody,
+    DeploymentsPart,
+    DeploymentStatusBody,
+    PreviewBody,
+    RereadBody,
+    StepBody,
+)
 from supvisors.core.deployment.machine import Progress
 from supvisors.core.deployment.submission import Relation, relation_to
-from supvisors.core.explain.deployments import summary
+from supvisors.core.explain.deployments import current, summary, warning_about
 from supvisors.core.protocol.inputs import MasterRequest, RemoteQuery
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import NAMES_STORED_MAX, DefinitionChange, Deployment, HostStep
@@ -184,6 +192,23 @@ def deployment_body(progress: Progress) -> DeploymentBody:
             for step in progress.steps.values()
         ],
     )
+
+
+def deployment_fields(deployments: Sequence[Progress]) -> DeploymentsPart:
+    """Return the key `deployments` of the status and the summary, unless it would be empty."""
+    bodies = [
+        DeploymentStatusBody(
+            number=progress.deployment.number,
+            state=progress.deployment.state.value,
+            has_ended=progress.deployment.state.has_ended,
+            summary=summary(progress),
+            groups=list(progress.deployment.groups),
+            ended_at=progress.deployment.ended_s,
+            has_warning=warning_about(progress) is not None,
+        )
+        for progress in current(deployments, time.time())
+    ]
+    return {"deployments": bodies} if bodies else {}
 
 
 def _send(request: Request) -> Deferred[int]:

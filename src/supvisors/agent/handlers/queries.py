@@ -15,6 +15,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import application_copies, copies, copy_counts
+from supvisors.agent.handlers.deployments import deployment_fields
 from supvisors.agent.handlers.health import health_fields
 from supvisors.agent.handlers.standbys import standby_fields
 from supvisors.api import results
@@ -183,6 +184,7 @@ def _overview(view: ClusterView) -> results.OverviewBody:
         "warnings": list(view.warnings),
         **health_fields(view),
         **standby_fields(view.standbys),
+        **deployment_fields(view.deployments),
     }
 
 

@@ -46,9 +46,9 @@ def history(
     """Show past crashes, host failures, elections and commands.
 
     Each line shows the time, the subject, the event and its cause, oldest first. The history covers
-    hosts, master elections, plans, conflicts, operator commands and crashes. A crash loop is one
-    entry with a count, at the time of its latest crash. An automatic restart that keeps recurring
-    is listed at most five times. To include every state change of programs, use
+    hosts, master elections, plans, conflicts, operator commands, updates and crashes. A crash loop
+    is one entry with a count, at the time of its latest crash. An automatic restart that keeps
+    recurring is listed at most five times. To include every state change of programs, use
     'supvisors events --since 8h'.
     """
     agent = server.connect(conf)

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
         ApplicationBody,
         ClusterBody,
         CopiesBody,
+        DeploymentStatusBody,
         HealthBody,
         ProcessBody,
         StandbysBody,
@@ -121,6 +122,9 @@ def status(
     then the warnings. COPIES is the number of running copies of a process, followed by the expected
     number if the rules determine one. A process has one line for each copy, unless it has more than
     five; 'supvisors why NAME' lists them all.
+
+    A line before the warnings shows the progress of 'supvisors cluster update', and for ten minutes
+    its result.
 
     STANDBYS lists the hosts that could take over an application with failover now, and why other
     hosts could not.
@@ -273,7 +277,7 @@ def show_status(
             )
         ),
     )
-    _print_footer(console, found)
+    _print_footer(console, found, now_ms)
 
 
 def _print_applications(console: Console, found: StatusBody, hidden: Collection[str]) -> None:
@@ -310,7 +314,7 @@ def _standbys_text(body: StandbysBody | None) -> Text:
     return text
 
 
-def _print_footer(console: Console, found: StatusBody) -> None:
+def _print_footer(console: Console, found: StatusBody, now_ms: int) -> None:
     jobs = ((each["namespec"], each["why"]) for each in found["jobs"])
     print_table(console, ("SCHEDULED JOB", "RUNS"), jobs)
     if found["plans"]:
@@ -326,14 +330,25 @@ def _print_footer(console: Console, found: StatusBody) -> None:
         for each in found["problems"]
         if any(each["subject"] != f"process:{one['namespec']}" for one in each["processes"])
     ]
-    if notes or summaries or found["warnings"]:
+    updates = [each for each in found.get("deployments", []) if not each["has_warning"]]
+    if updates or notes or summaries or found["warnings"]:
         console.print()
+    for update in updates:
+        console.print(_update_text(update, now_ms))
     for note in notes:
         console.print(Text(f"note: {printable(note)}", QUIET))
     for title in summaries:
         console.print(Text(f"problem: {printable(title)}", BAD))
     for warning in _warning_lines(found):
         console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
+
+
+def _update_text(body: DeploymentStatusBody, now_ms: int) -> Text:
+    """Return the progress of an update, or its result with the age."""
+    if not body["has_ended"]:
+        return Text(printable(body["summary"]), BUSY)
+    age = _age(body["ended_at"] * MS_PER_S, now_ms)
+    return Text(f"{printable(body['summary'])} ({age})", QUIET)
 
 
 def _warning_lines(found: StatusBody) -> list[str]:

@@ -128,6 +128,8 @@ class Deployments:
 
         #: By number, the hosts that have a step. It may list records that no longer exist.
         self._index: dict[int, set[str]] = {}
+        #: The deployments whose record has changed since the last call of `take_changed`.
+        self._changed: set[int] = set()
         self._driving: _Driving | None = None
 
     # --- reading ---------------------------------------------------------------------------
@@ -138,6 +140,8 @@ class Deployments:
         hosts = self._index.setdefault(int(number), set())
         if kind == "step":
             hosts.add(host)
+        else:
+            self._changed.add(int(number))
 
         if self._table.get(key) is None:
             hosts.discard(host)
@@ -147,6 +151,15 @@ class Deployments:
     def stored(self) -> tuple[Progress, ...]:
         """Return the committed records of the last few deployments, the oldest first."""
         return tuple(self._read(self._table.stored.get))
+
+    def take_changed(self) -> list[Progress]:
+        """Return the committed deployments whose own record has changed since the last call."""
+        if not self._changed:
+            return []
+
+        changed = [each for each in self.stored() if each.deployment.number in self._changed]
+        self._changed.clear()
+        return changed
 
     def _read(self, get: Callable[[Key], TableRecord | None]) -> list[Progress]:
         found = []

@@ -6,10 +6,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from supvisors.core.deployment.machine import UNDER_TEST, Progress
+from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.outputs import LogValue
 from supvisors.core.protocol.records import Deployment
 from supvisors.domain.deployments import DeploymentState, StepState
 from supvisors.domain.notice import Notice
 
+#: The status shows the result of the latest deployment for this long, even without a warning.
+RESULT_SHOWN_S: Final = 600
 #: A text names at most this many hosts or groups.
 _NAMES_MAX: Final = 5
 _CANCEL: Final = "revert it with 'supvisors cluster update --cancel'"
@@ -21,9 +25,7 @@ def summary(progress: Progress) -> str:
     An example is "update 14 of shop failed on alpha (shop:web failed to start) and was reverted".
     """
     deployment = progress.deployment
-    subject = f"update {deployment.number}"
-    if deployment.groups:
-        subject += f" of {_names(deployment.groups)}"
+    subject = _subject(deployment)
 
     match deployment.state:
         case DeploymentState.RUNNING | DeploymentState.CONFIRMING:
@@ -40,7 +42,16 @@ def summary(progress: Progress) -> str:
         case DeploymentState.FAILED:
             return f"{subject} {_failure(deployment)} and was kept because of --no-revert"
         case DeploymentState.REPLACED:
-            return f"{subject} was replaced by update {deployment.number + 1}"
+            end = f"was replaced by update {deployment.number + 1}"
+            if deployment.reason:
+                return f"{subject} {_failure(deployment)} and {end}"
+            return f"{subject} {end}"
+
+
+def _subject(deployment: Deployment) -> str:
+    if deployment.groups:
+        return f"update {deployment.number} of {_names(deployment.groups)}"
+    return f"update {deployment.number}"
 
 
 def _failure(deployment: Deployment) -> str:
@@ -64,29 +75,80 @@ def _progress(progress: Progress) -> str:
 
 def deployment_warnings(deployments: Sequence[Progress]) -> Iterator[Notice]:
     """Yield at most one warning for each deployment, for as long as it needs an operator."""
-    for progress in deployments:
-        deployment = progress.deployment
-        item = str(deployment.number)
-
-        if deployment.is_overdue:
-            title = f"{summary(progress)}, although its --timeout has expired"
-            yield Notice("update_overdue", title, f"let it continue, or {_CANCEL}", item)
-        elif deployment.state is DeploymentState.REVERTING:
-            yield Notice("update_failed", summary(progress), item=item)
-        elif deployment.state in (DeploymentState.REVERTED, DeploymentState.FAILED):
-            yield from _failure_warning(progress)
+    yield from filter(None, map(warning_about, deployments))
 
 
-def _failure_warning(progress: Progress) -> Iterator[Notice]:
+def warning_about(progress: Progress) -> Notice | None:
+    """Return the warning about a deployment, which begins with its `summary`, or None."""
+    deployment = progress.deployment
+    item = str(deployment.number)
+
+    if deployment.is_overdue:
+        title = f"{summary(progress)}, although its --timeout has expired"
+        return Notice("update_overdue", title, f"let it continue, or {_CANCEL}", item)
+    if deployment.state is DeploymentState.REVERTING:
+        return Notice("update_failed", summary(progress), item=item)
+    if deployment.state in (DeploymentState.REVERTED, DeploymentState.FAILED):
+        return _failure_warning(progress)
+    return None
+
+
+def _failure_warning(progress: Progress) -> Notice | None:
     hosts = [step.host for step in progress.steps.values() if not step.is_closed]
     if not hosts:
-        return
+        return None
 
     title = f"{summary(progress)}. The files on {_names(hosts)} may still have that release"
     if progress.deployment.state is DeploymentState.REVERTED:
         title += ", which a restart of supervisord would load"
     hint = "restore or correct the files, and then run 'supvisors cluster update'"
-    yield Notice("update_failed", title, hint, str(progress.deployment.number))
+    return Notice("update_failed", title, hint, str(progress.deployment.number))
+
+
+def current(deployments: Sequence[Progress], now_s: float) -> Iterator[Progress]:
+    """Yield the deployments that the status shows, given the POSIX time."""
+    for progress in deployments:
+        deployment = progress.deployment
+        is_recent = progress is deployments[-1] and now_s < deployment.ended_s + RESULT_SHOWN_S
+        if not deployment.state.has_ended or is_recent or warning_about(progress):
+            yield progress
+
+
+def log_milestones(outbox: Outbox, progress: Progress) -> None:
+    """Pass the beginning of a deployment on to the history, and its result if it has one.
+
+    Every director does so, also for the records that it loads at its start or receives after an
+    absence. The history ignores the entries that it already has, so their texts must not change.
+    """
+    deployment = progress.deployment
+    by = f" by {deployment.operator}" if deployment.operator else ""
+    origin = f"requested{by} on {deployment.issued_at}"
+    text = f"{_subject(deployment)} began"
+    outbox.note(
+        "an update has begun",
+        level="debug",
+        code="update_began",
+        unlogged=_history_facts(text, origin, deployment.began_s),
+    )
+
+    if not deployment.state.has_ended:
+        return
+
+    code = "update_ended"
+    why = ""
+    if deployment.is_cancelled:
+        why = deployment.reason
+    elif deployment.reason:
+        code = "update_failed"
+    elif deployment.still_failing:
+        why = f"still failing: {_names(deployment.still_failing)}"
+
+    facts = _history_facts(summary(progress), why, deployment.ended_s)
+    outbox.note("an update has ended", level="debug", code=code, unlogged=facts)
+
+
+def _history_facts(text: str, why: str, at_s: int) -> tuple[tuple[str, LogValue], ...]:
+    return ("text", text[0].upper() + text[1:]), ("why", why), ("first_ms", 1000 * at_s)
 
 
 def _names(names: Sequence[str]) -> str:

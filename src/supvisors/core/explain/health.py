@@ -102,6 +102,10 @@ def assess_health(view: ClusterView) -> Health:
         levels[name] = HealthLevel.PROGRESSING
         cluster = HealthLevel.PROGRESSING
 
+    # A release that runs may still be reverted.
+    if any(not each.deployment.state.has_ended for each in view.deployments):
+        cluster = HealthLevel.PROGRESSING
+
     is_any_running = bool(running - OWN_GROUPS.keys())
     for finding in (*view.findings, *_estimated(view)):
         name = finding.namespec.partition(":")[0]

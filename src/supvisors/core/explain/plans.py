@@ -29,6 +29,7 @@ NAMES_MAX: Final = 5
 _LOCAL_CAUSES: Final = frozenset(
     {CauseKind.NONE, CauseKind.MANUAL_START, CauseKind.MANUAL_STOP, CauseKind.AUTOSTART}
 )
+_RESTARTS: Final = (CauseKind.AUTORESTART, CauseKind.CRASH)
 
 
 @dataclass(slots=True, eq=False)
@@ -42,6 +43,7 @@ class _Plan:
         failure: why the first slot that failed did so.
         overridden_by: a later command that has taken slots from it.
         is_continued: another plan has taken over a slot that was still starting or stopping.
+        is_in_update: it began with the failure of a program that an update is testing.
     """
 
     cause: Cause
@@ -52,6 +54,14 @@ class _Plan:
     failure: str = ""
     overridden_by: Cause | None = None
     is_continued: bool = False
+    is_in_update: bool = False
+
+    @property
+    def why(self) -> str:
+        # The host may be reverting the update, so that another release starts than has failed.
+        if self.is_in_update:
+            return f"restarted during a configuration update on {self.cause.address}"
+        return texts.describe(self.cause, self.application)
 
 
 class Plans:
@@ -87,7 +97,10 @@ class Plans:
             return
 
         key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
-        plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
+        plan = self._plans.get(key)
+        if plan is None:
+            is_in_update = bool(slot.update) and status.cause.kind in _RESTARTS
+            plan = self._plans[key] = _Plan(*key, is_in_update=is_in_update)
         if previous is not None and previous is not plan:
             previous.is_continued = True
         plan.slots[slot.key] = outcome
@@ -151,13 +164,15 @@ class Plans:
             self._note("a plan has ended", plan, code="plan_ended")
 
     def _note(self, reason: str, plan: _Plan, text: str = "", *, code: str) -> None:
+        published = texts.process_cause(plan.cause)
         facts = (
             ("who", plan.who),
             ("verb", plan.action),
-            *texts.log_facts(plan.cause, plan.application),
+            ("why", plan.why),
+            ("details", published.details or None),
             ("text", text),
         )
-        origin = ("address", plan.cause.address), ("cause", texts.process_cause(plan.cause).code)
+        origin = ("address", plan.cause.address), ("cause", published.code)
         self._outbox.note(reason, *facts, level="debug", code=code, unlogged=origin)
 
     def statuses(self, describe_entry: Callable[[str], str]) -> tuple[PlanStatus, ...]:
@@ -206,7 +221,7 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
         plan.application,
         tuple(sorted(waiting.keys() - active, key=lambda name: (waiting[name], name))),
         tuple(sorted(active)),
-        "; ".join([texts.describe(plan.cause, plan.application), *waits]),
+        "; ".join([plan.why, *waits]),
         cause.kind.value,
         cause.address,
         waits,

@@ -51,10 +51,12 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice, with_details
 from supvisors.domain.patterns import OWN_GROUPS
-from supvisors.domain.runs import ProgramKind
+from supvisors.domain.runs import Phase, ProgramKind
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
+#: An update may keep the only copy of a service from being ready for this long without an alarm.
+INTERRUPTION_MAX_S: Final = 10
 
 #: The causes of a start that repairs a failure.
 _REPAIRS: Final = frozenset(
@@ -74,6 +76,7 @@ _AFTER_OUTAGES: Final = (_REPAIRS - {CauseKind.AUTORESTART}) | {
     CauseKind.COLD_START,
     CauseKind.HOST_RETURNED,
 }
+_UPDATES: Final = (CauseKind.UPDATE, CauseKind.UPDATE_RESTARTS_APPLICATION)
 _UNREADY: Final = (HealthState.WAITING, HealthState.LATE)
 _UNWANTED: Final = frozenset({State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED})
 _QUIT: Final = "it has exited with an expected code, but it is required and not a wait_exit job"
@@ -149,7 +152,8 @@ class ProcessDiagnosis:
         serving = cache(self._serving_pools)
         found = [self._with_impact(e, serving) for e in self._of_suspects(commands, down_hosts)]
         found += sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
-        recovering = {e.subject: self._with_impact(e, serving) for e in self._recovering()}
+        unready = (*self._interrupted(serving), *self._recovering())
+        recovering = {each.subject: self._with_impact(each, serving) for each in unready}
         explained = {each.subject for each in found}
         for finding in found:
             recovery = recovering.get(finding.subject)
@@ -195,6 +199,51 @@ class ProcessDiagnosis:
                 has_failed = reported is not None and reported.failures > 0
                 return is_repair or has_failed or _follows_crash(info, process.rule)
         return False
+
+    def _interrupted(self, pools_of: Callable[[str], set[str]]) -> Iterator[Finding]:
+        """Yield a finding for each service that an update has kept from being ready for too long.
+
+        A first start and an operator's restart get all the time that their `within` allows.
+        """
+        applications = {each.application_name: each for each in self._publisher.applications()}
+        for process in self._views.irregular():
+            if process.rule.readiness is None or not process.managed or process.is_ready:
+                continue
+
+            for outcome in self._views.outcomes(process.namespec):
+                host = self._interrupted_on(process, outcome)
+                if not host or outcome.slot.pool in pools_of(process.group):
+                    continue
+
+                reason = (
+                    f"it has not been ready on {host} for over {INTERRUPTION_MAX_S} s, because of "
+                    "an update"
+                )
+                found = _about(process, ProblemCause.PROCESS_FAILED, "is down", None, reason, host)
+                impact = self._impact(process, applications.get(process.group))
+                yield found._replace(impact=impact, is_down=True)
+
+    def _interrupted_on(self, process: Process, outcome: SlotOutcome) -> str:
+        """Return the host on which a copy is overdue after an update, or ''."""
+        run = outcome.slot.run
+        if run is None or outcome.status.state not in IN_PROGRESS or process.rule.wait_exit:
+            return ""
+
+        # It waits for a migration or a slow stop, or its new process does not pass its check.
+        is_waiting = run.phase is Phase.STOPPED_BY_UPDATE
+        if not is_waiting and outcome.status.cause.kind not in _UPDATES:
+            return ""
+
+        # An application that restarts as a whole has yet to stop it.
+        if run.is_active and outcome.slot.is_ready(run):
+            return ""
+
+        # Only STOPPED and RUNNING are timed. It may be serving during `startsecs` or a slow stop.
+        address = self._addresses.get(run.address)
+        since_s = self._processes.received_s.get((process, address)) if address else None
+        if since_s is None or self._clock.now < since_s + INTERRUPTION_MAX_S:
+            return ""
+        return run.address
 
     def _serving_pools(self, application: str) -> set[str]:
         """Return `Slot.pool` for each process that works. A floating address serves nothing."""

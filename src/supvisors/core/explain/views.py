@@ -72,7 +72,7 @@ class Views:
             show what is starting or unschedulable, and nothing of the kind is claimed.
         jobs: returns the statuses of the scheduled jobs.
         diagnosis, standbys: the sources of the warnings.
-        revision: increases whenever an outcome or `is_current` changes.
+        revision: increases whenever an outcome, a deployment or `is_current` changes.
     """
 
     def __init__(

@@ -22,6 +22,7 @@ from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.deployment.deployments import Deployments
 from supvisors.core.deployment.standbys import Standbys
+from supvisors.core.explain.deployments import log_milestones
 from supvisors.core.explain.views import Views
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder, Written
@@ -531,6 +532,7 @@ class Orchestrator:
             self.control_loop.mark_application(name)
         elif kind in ("deployment", "step"):
             self.deployments.follow_table(key)
+            self.views.revision += 1
         elif kind == "host" and self._hosts.has_other_stored_labels(key[2]):
             self._coordinator.changed |= self._shared.addresses.set_of([key[2]])
 
@@ -641,6 +643,8 @@ class Orchestrator:
         self.deployments.advance(may_act=acts and self.ending is None, is_tick=is_tick)
 
         self.views.advance(is_current=self._has_current_table(), is_tick=is_tick)
+        for progress in self.deployments.take_changed():
+            log_milestones(self._shared.outbox, progress)
         return self._next_state(state) if leads else None
 
     def _advance_permits(self, *, is_tick: bool) -> None:

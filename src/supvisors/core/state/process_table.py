@@ -421,6 +421,8 @@ class ProcessTable:
         is_timed = process.rule.readiness or (process, address) in self.crashes
         if info and info.state is ProcessState.RUNNING and (info.exit or is_timed):
             self.received_s[process, address] = self._clock.now
+        elif info and info.state is ProcessState.STOPPED and process.rule.readiness:
+            self.received_s[process, address] = self._clock.now
 
         self.check_health(address, process)
         if process.managed:

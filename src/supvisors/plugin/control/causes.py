@@ -14,9 +14,14 @@ from supvisors.domain.runs import (
     BY_LOCAL_COMMAND,
     BY_NOTHING,
     BY_RELOAD,
+    BY_REVERSAL,
     BY_SHUTDOWN,
+    CauseCode,
     ProcessCause,
 )
+
+#: The causes that the master or Supervisor may give for the start that completes a reversal.
+_RESUMPTIONS = (CauseCode.UPDATE, CauseCode.RECOVERY, CauseCode.AUTOMATIC)
 
 
 class Causes:
@@ -32,6 +37,7 @@ class Causes:
             failed health check or is an `autorestart` that was left to the master.
         is_automatic: True while Supervisor's `transition` runs, which performs `autostart`,
             `autorestart` and retries.
+        is_reverted: a reversal has loaded its definition, and it has yet to start again.
     """
 
     def __init__(self, is_local: Callable[[], bool] = lambda: False) -> None:
@@ -39,6 +45,7 @@ class Causes:
         self.restarts = 0
         self.is_counted_restart = False
         self.is_automatic = False
+        self.is_reverted = False
         self._requested_cause: ProcessCause | None = None
         self._is_local = is_local
 
@@ -71,6 +78,11 @@ class Causes:
         elif state != ProcessStates.BACKOFF:  # a retry belongs to the same start
             self.cause = BY_AUTOSTART
             self.restarts = 0
+
+        # The master may have reacted to the crash of the release before the reversal was reported.
+        if self.is_reverted and self.cause.code in _RESUMPTIONS and not self.cause.previous_address:
+            self.cause = BY_REVERSAL
+        self.is_reverted = False
 
     def record_stop(self, mood: int) -> None:
         """Record why the process is stopping. `mood` is supervisord's `SupervisorStates` value."""

@@ -20,7 +20,6 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.runs import (
     BY_SELF_FENCE,
-    BY_UPDATE,
     CauseCode,
     CheckOutcome,
     Disturbance,
@@ -272,11 +271,11 @@ class RunControl:
             "master. Hint: check the agent and the network of this host",
         )
 
-    def stop_for_update(self, hooks: ProcessHooks) -> bool:
+    def stop_for_update(self, hooks: ProcessHooks, cause: ProcessCause) -> bool:
         """Stop a process whose definition is being replaced; return whether it was active."""
         programs = self.tracker.programs
         was_active = programs.end(programs.get(hooks.namespec), Phase.STOPPED_BY_UPDATE)
-        _stop_process(hooks, BY_UPDATE)
+        _stop_process(hooks, cause)
         return was_active
 
     def record_signal(self, namespec: str) -> None:

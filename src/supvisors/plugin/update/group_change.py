@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from supervisor import events
 from supervisor.options import ProcessGroupConfig
 
-from supvisors.domain.runs import ACTIVE_PHASES, BY_UPDATE, Phase, StartMode
+from supvisors.domain.runs import ACTIVE_PHASES, BY_REVERSAL, BY_UPDATE, Phase, StartMode
 from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.config.rule_sections import checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
@@ -167,10 +167,11 @@ class GroupChange:
         self.outdated = [hooks for hooks in self.outdated if hooks not in urgent]
         return GroupChange(self._supervisord, self._runs, self.name, mixed, urgent)
 
-    def stop_next(self) -> list[ProcessHooks]:
+    def stop_next(self, *, is_reversal: bool) -> list[ProcessHooks]:
         """Stop the outdated processes whose turn it is, and return those that were active."""
         due = next_to_stop(self._tracker, self.alive)
-        return [hooks for hooks in due if self._runs.stop_for_update(hooks)]
+        cause = BY_REVERSAL if is_reversal else BY_UPDATE
+        return [hooks for hooks in due if self._runs.stop_for_update(hooks, cause)]
 
     def load(self, interrupted: Collection[str], *, is_reversal: bool) -> list[ProcessHooks]:
         """Load the new definition once nothing is `alive`, and return the new processes.
@@ -204,6 +205,9 @@ class GroupChange:
             self._tracker.programs.add(name).is_autostart_over = name not in interrupted
         group = self._supervisord.process_groups.get(self.name)
         loaded = [hooks for hooks in hooks_in(group) if hooks not in before]
+        for hooks in loaded:
+            is_due = hooks.namespec in restarted or hooks.namespec in interrupted
+            hooks.causes.is_reverted = is_reversal and is_due
         for hooks in (each for each in loaded if each.namespec in interrupted):
             self._start_unmanaged(hooks)
         return loaded

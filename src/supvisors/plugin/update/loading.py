@@ -87,7 +87,7 @@ class Loading:
         orders = {change.order for change in batch if change.order and change.alive}
         for change in sorted(batch, key=lambda each: each.order):
             if not change.order or change.order >= max(orders, default=()):
-                self._interrupted.update(change.stop_next())
+                self._interrupted.update(change.stop_next(is_reversal=self._is_reversal))
 
             # An application that stops earlier also starts later.
             is_early = any(other[:1] < change.order[:1] for other in orders)
