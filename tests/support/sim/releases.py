@@ -24,7 +24,7 @@ from supvisors.core.protocol.outputs import RunLocal
 from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.deployments import StepCommand, StepState
 from supvisors.domain.model import ProcessInfo, ProcessState
-from supvisors.domain.runs import BY_UPDATE, Phase, ProgramKind
+from supvisors.domain.runs import BY_UPDATE, Phase, ProcessCause, ProgramKind
 from supvisors.plugin.control.process_health import ProcessHealth
 from supvisors.plugin.update.group_update import GroupUpdate
 from tests.support.checker.history import Breakdown, Ending, Load, Origin
@@ -305,13 +305,13 @@ class DeployingSupervisord(Supervisord):
         """Compare the files with the loaded groups, like `FileComparison` but without a child."""
         return all(self.process_groups[name].config == self._written(name) for name in names)
 
-    def stop_for_update(self, process: _Process) -> bool:
+    def stop_for_update(self, process: _Process, cause: ProcessCause) -> bool:
         """Stop a process as the method of `RunControl` does."""
         is_restarting = self._is_restarting(process.key)
         programs = self.runs.programs
         was_active = programs.end(programs.get(process.namespec), Phase.STOPPED_BY_UPDATE)
         if is_restarting or process.state in (S.STARTING, S.RUNNING, S.BACKOFF, S.EXITED):
-            self._stop_process(process.key, BY_UPDATE, Ending.UPDATED)
+            self._stop_process(process.key, cause, Ending.UPDATED)
         return was_active
 
     def start_for_update(self, key: Key) -> None:

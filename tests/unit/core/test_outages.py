@@ -12,7 +12,7 @@ from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import CheckOutcome, Phase
+from supvisors.domain.runs import CheckOutcome, Phase, UpdateStage
 from tests.support.core.alarms import Watched, watched
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.health import CHECKED, DB, MOVING, REQUIRED, WEB, agreed
@@ -152,6 +152,27 @@ def test_only_copy_is_down_if_it_is_not_ready_10_s_after_an_update() -> None:
     assert health_after(cluster, 1) == "Healthy"
     report_check(cluster, CheckOutcome.WITHDRAWN)
     assert health_after(cluster, 1) == "Progressing"
+
+
+def test_only_copy_is_down_if_it_waits_10_s_for_the_migration_of_an_update() -> None:
+    migrate = "shop:migrate"
+    job = replace(REQUIRED, addresses=("alpha",), wait_exit=True)
+    web = replace(SERVICE, addresses=("alpha",), start_sequence=2)
+    cluster = ManagedCluster({migrate: job, WEB: web})
+    cluster.answers[migrate] = (S.STARTING, S.RUNNING, S.EXITED)
+    cluster.execute_all()
+    report_check(cluster, CheckOutcome.PASSED)
+
+    cluster.answers[migrate] = (S.STARTING, S.RUNNING)
+    runs = cluster.taps["alpha"].runs
+    runs.outdate_completion(migrate)
+    runs.programs.set_stages(dict.fromkeys((migrate, WEB), UpdateStage.TRIAL))
+    cluster.update("alpha", ["migrate", "web"])
+    cluster.execute_all()
+
+    assert cluster.where(WEB) == ()
+    assert health_after(cluster, 6) == "Progressing"
+    assert health_after(cluster, 6) == "Down"
 
 
 def test_slow_start_after_an_update_is_no_outage_while_another_replica_is_ready() -> None:
