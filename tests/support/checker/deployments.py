@@ -38,11 +38,11 @@ def check_deployments(cluster: HistoryView, report: Report) -> None:
         report.add(cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{running[0]} never ends"))
         return
 
+    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
     for deployment in history.deployments:
         for kind, detail in _wrong_results(cluster, deployment):
-            report.add(Violation(Property.DEPLOYMENT, kind, deployment.ended_s, detail))
+            report.add(Violation(Property.DEPLOYMENT, kind, deployment.ended_s, detail), exemption)
 
-    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
     for host, state in history.host_states.items():
         if state.is_pinned:
             detail = f"an update is still under way on {host}"
@@ -188,15 +188,14 @@ def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
         and deployment.began_s <= each.end_s
     ]
     defects_s = {load.at_s for load in history.loads if load.at_s < deployment.began_s}
-    hopeless = {each.program for each in breakdowns if each.start_s == 0.0}
     for each in breakdowns:
         is_optional = not history.configuration.programs[each.program].required
-        is_everywhere = each.hosts == history.configuration.hosts
-        if each.start_s not in defects_s and not (is_optional and is_everywhere):
+        is_hopeless = each.start_s == 0.0 and each.hosts == history.configuration.hosts
+        if each.start_s not in defects_s and not (is_optional and is_hopeless):
             return True
 
     # A program has crashed by chance.
-    broken = hopeless | {each.program for each in breakdowns}
+    broken = {each.program for each in breakdowns}
     return any(
         run.has_failed or run.lapses or any(at_s > deployment.began_s for at_s in run.respawns_s)
         for run in runs
