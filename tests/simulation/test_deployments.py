@@ -16,6 +16,7 @@ from tests.support.sim.deployment_scenarios import (
     together,
 )
 from tests.support.sim.runs import run_world
+from tests.support.sim.workload import Program
 from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
@@ -70,6 +71,13 @@ def test_host_that_misses_a_release_is_reported() -> None:
     world = play(Script(missed=("gamma",), healed_s=1.0), SUCCEEDED)
     assert releases(world) == [2, 2, 1]
     assert reported(world) == ["gamma"]
+
+
+def test_broken_optional_program_that_is_starting_at_the_beginning_causes_no_reversal() -> None:
+    dashboard = Program(start_failures=1.0)
+    world = play(Script(dashboard=dashboard, begins_s=3.0, healed_s=1.0), SUCCEEDED)
+    first = next(run for run in world.history.runs if run.program == "blog:dashboard")
+    assert first.is_alive(world.history.deployments[0].began_s)
 
 
 @pytest.mark.parametrize("defect", ["cannot start", "never ready"])

@@ -275,10 +275,23 @@ class Causes:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
                 if slot.rule.keeps_running:
                     yield self._cause(Kind.REPLACEMENT, boot_s, run)
+            yield from self._new_release(run)
             yield from self._new_rules(slot, run)
             yield from self._unrecorded_ends(run)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
+
+    def _new_release(self, run: Run) -> Iterator[Cause]:
+        """Yield a cause if a deployment has changed a completed job. A reversal repeats none."""
+        history = self._cluster.history
+        is_changed = any(run.program in each.programs for each in history.releases)
+        if run.ending is not Ending.COMPLETED or not is_changed:
+            return
+
+        for before, load in pairwise(each for each in history.loads if each.host == run.host):
+            if load.is_by_deployment and load.release > before.release and load.at_s >= run.end_s:
+                yield self._cause(Kind.REPLACEMENT, load.at_s, run)
+                return
 
     def _new_rules(self, slot: Slot, run: Run) -> Iterator[Cause]:
         """Yield a cause for each change of the rules that may make a failed program a service."""

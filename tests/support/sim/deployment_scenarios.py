@@ -52,6 +52,7 @@ class Script:
         when: the state of the deployment, or of beta's step, in which `event` happens.
         defect: the symptom of the release, or ''.
         missed: the hosts that do not receive it.
+        dashboard: an optional program of the group, which the release does not change.
         healed_s: how long after the beginning all faults end.
     """
 
@@ -59,12 +60,22 @@ class Script:
     event: Event = lambda _world: None
     defect: str = ""
     missed: tuple[str, ...] = ()
+    dashboard: Program | None = None
     begins_s: float = 8.0
     healed_s: float = 25.0
 
     def world(self) -> World:
         """Return the simulation, ready to run."""
-        world = replace(_CLUSTER, lasts_s=self.begins_s + self.healed_s).world()
+        cluster = replace(_CLUSTER, lasts_s=self.begins_s + self.healed_s)
+        if self.dashboard is not None:
+            optional = replace(_RULE, required=False, readiness=None)
+            cluster = replace(
+                cluster,
+                rules={**cluster.rules, "blog:dashboard": optional},
+                programs={**cluster.programs, "blog:dashboard": self.dashboard},
+            )
+
+        world = cluster.world()
         world.deployer.missed = self.missed
         release = partial(world.deployer.release, self.defect, changes_rules=True)
         world.scheduler.schedule(self.begins_s, release)

@@ -264,7 +264,7 @@ class Deployments:
             operator=request.operator,
             issued_at=request.console or request.by.rpartition("#")[0],
             began_s=self._wall_s,
-            were_down=tuple(sorted({o.slot.namespec for o in self._programs.down(groups)})),
+            were_down=self._programs.not_working(groups),
         )
         if replaced is None:
             return deployment

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from typing import Final
 
 from supvisors.core.control_loop.loop import ControlLoop
@@ -16,6 +16,11 @@ _STARTING: Final = frozenset({State.WAITING, State.STARTABLE, State.STARTING})
 _PREVENTED: Final = frozenset({State.BLOCKED, State.UNSCHEDULABLE})
 #: The starts that go on in any healthy application, such as that of a worker with a job limit.
 _ROUTINE_STARTS: Final = frozenset({CauseKind.AUTORESTART, CauseKind.SCHEDULE})
+
+
+def _is_due_to_start(outcome: SlotOutcome) -> bool:
+    status = outcome.status
+    return status.state in _STARTING and status.cause.kind not in _ROUTINE_STARTS
 
 
 class ProgramObserver:
@@ -54,7 +59,7 @@ class ProgramObserver:
             run = outcome.slot.run
             namespec = outcome.slot.namespec
 
-            if status.state in _STARTING and status.cause.kind not in _ROUTINE_STARTS:
+            if _is_due_to_start(outcome):
                 return f"{namespec} to start"
 
             # A new program may need one that a later host adds, but a stopped one must return.
@@ -92,6 +97,16 @@ class ProgramObserver:
             )
             if not (outcome.slot.replica and is_away):
                 yield outcome
+
+    def not_working(self, groups: Collection[str]) -> tuple[str, ...]:
+        """Return the namespecs of the programs whose later failure would be no deterioration."""
+        names = {outcome.slot.namespec for outcome in self.down(groups)}
+
+        # A dashboard that works nowhere does not count as failed while a new host tries it.
+        for outcome in self._outcomes(groups):
+            if _is_due_to_start(outcome) and not outcome.slot.rule.required:
+                names.add(outcome.slot.namespec)
+        return tuple(sorted(names))
 
     def newly_down(self, deployment: Deployment) -> str:
         """Describe a program that the deployment has left down, or return ''."""
