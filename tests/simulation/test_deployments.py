@@ -15,7 +15,7 @@ from tests.support.sim.deployment_scenarios import (
     fault,
     together,
 )
-from tests.support.sim.runs import run_world
+from tests.support.sim.runs import WORLDS, run_world
 from tests.support.sim.workload import Program
 from tests.support.sim.world import World
 
@@ -166,6 +166,14 @@ def test_repair_replaces_a_deployment_that_waits_for_its_release() -> None:
     world = play(script, SUCCEEDED)
     assert world.history.deployments[0].state == DeploymentState.REPLACED
     assert releases(world) == [3, 3, 3]
+
+
+@pytest.mark.parametrize(("name", "seed"), [("mesh", 33327), ("star", 33077), ("nats", 33087)])
+def test_random_seed_deploys_without_a_violation(name: str, seed: int) -> None:
+    world = WORLDS[name](seed)
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+    assert world.history.deployments
 
 
 @pytest.mark.parametrize("name", DEPLOYMENT_PATCHES)
