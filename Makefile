@@ -108,7 +108,7 @@ setup-drill: $(DEV) setup-net setup-package
 drill: setup-drill  ## measure the outages of a real service on three failing hosts (needs root): ARGS="pause crash"
 	@$(BIN)/python -m tests.release.drill $(ARGS)
 
-drill-deploy: setup-drill  ## count the failed requests during good and broken deployments (needs root; four minutes)
+drill-deploy: setup-drill  ## count the failed requests during good, broken and interrupted deployments (needs root; seven minutes)
 	@$(BIN)/python -m tests.release.drill.deploy
 
 drill-ansible: setup-drill  ## manage the example's shop with Ansible's supervisorctl module (needs root; eight minutes)

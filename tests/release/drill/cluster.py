@@ -143,10 +143,10 @@ def _install(host: Host) -> None:
     host.run("systemctl enable --now /srv/shop/panel.service")
 
 
-def _shop_conf(*, is_fast: bool) -> str:
-    """Return the example's file with the drill's additions."""
+def shop_conf(additions: Path, *, is_fast: bool = False) -> str:
+    """Return the example's file with a drill's additions."""
     parser = configparser.RawConfigParser()
-    parser.read([ROOT / "examples/shop.conf", SHOP / "additions.conf"])
+    parser.read([ROOT / "examples/shop.conf", additions])
     if is_fast:
         for section in "group:shop", "program:auditor":
             parser[section]["self_fence"] = "4"
@@ -180,8 +180,9 @@ def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
             _use_fast_setting(alpha)
         for name in names[1:]:
             alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
+        conf = shop_conf(SHOP / "additions.conf", is_fast=is_fast)
         for host in hosts.values():
-            host.write("/etc/supervisor/conf.d/shop.conf", _shop_conf(is_fast=is_fast))
+            host.write("/etc/supervisor/conf.d/shop.conf", conf)
         alpha.run("supvisors cluster update --yes")
         observer = Observer(hosts)
         with observer.running():

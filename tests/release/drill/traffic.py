@@ -47,6 +47,7 @@ class Traffic:
     def __init__(self) -> None:
         self.sent = 0
         self.responses: list[Response] = []
+        self._pending: set[object] = set()
 
     def failed(self) -> int:
         return self.sent - len(self.responses)
@@ -69,14 +70,21 @@ class Traffic:
             lambda: f"new responses with {values}; the last ones had {latest()}",
         )
 
+    def wait_until_caught_up(self) -> None:
+        """Wait until the requests that have queued up have been answered."""
+        wait_until(lambda: len(self._pending) <= RATE_PER_S // 10, "the end of the backlog")
+
     @contextmanager
     def running(self, net: Net, port: int) -> Iterator[None]:
         """Send requests from a second before the context until the service responds after it."""
         stopped = threading.Event()
 
         def send_one() -> None:
+            token = object()
+            self._pending.add(token)
             if response := request(port):
                 self.responses.append(response)
+            self._pending.remove(token)
 
         def send_all() -> None:
             begin_s = time.monotonic()
