@@ -208,6 +208,8 @@ class Causes:
         for command in slot.commands:
             named = self._cause(Kind.PROGRAM_COMMAND, command.issued_s, command)
             match command.action:
+                case Action.RESTART if command.is_move:
+                    yield replace(named, restarts=True, known_s=NEVER)
                 case Action.START | Action.START_HERE | Action.RESTART:
                     yield replace(named, restarts=command.action in RESTART_ACTIONS)
                 case Action.ROLLING_RESTART:

@@ -162,6 +162,7 @@ class Command:
         host: where it was issued.
         targets: namespecs, one application or one host, depending on `action`.
         is_for_all: it is `start --all` or `stop --all`, and `targets` has several applications.
+        is_move: the RESTART stands for `move`, which may wait, as for the end of a trial.
         waits: a success means that the work is finished, not only that it was accepted.
         at_a_time: the limit of a rolling restart.
         count: for SCALE, how many of `targets`, which are in index order, may run.
@@ -176,6 +177,7 @@ class Command:
     issued_s: float
     targets: tuple[str, ...] = ()
     is_for_all: bool = False
+    is_move: bool = False
     waits: bool = False
     at_a_time: int = 1
     count: int = 0

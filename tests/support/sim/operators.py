@@ -228,6 +228,7 @@ class Operators:
             host=host,
             issued_s=self._scheduler.now_s,
             targets=tuple(f"{group}:{name}" for name in self._workload.groups[group]),
+            is_move=True,
             result=Result.DISCONNECTED,
             answered_s=self._scheduler.now_s,
         )
