@@ -68,12 +68,15 @@ from supvisors.core.protocol.records import (
     Cause,
     CauseKind,
     ClusterRecord,
+    Deployment,
     DesiredState,
     Director,
     DirectorRecord,
     HostRecord,
+    HostStep,
     JobRecord,
     Machine,
+    ReleaseMark,
     RulesRecord,
     RunRecord,
 )
@@ -134,6 +137,7 @@ def samples() -> list[Any]:
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
         SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, roster=(entry,))),
         SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, locations=(location,))),
+        SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, removed_groups=(("shop", 1),))),
         HeartbeatEnvelope(BOOT, 0, 1, heartbeat),
         *(RecordEnvelope(BOOT, 1, record) for record in records),
         StreamRequest(1, "alpha", BOOT, 0),
@@ -178,6 +182,9 @@ def table_messages() -> list[TableMessage]:
         RulesRecord(1),
         HostRecord(NAME, "tap-1", machine=Machine("run", "127.0.0.1", 7000)),
         DirectorRecord(1, (Director(NAME, "localhost", 7000),)),
+        Deployment(1, 1),
+        HostStep(1, NAME),
+        ReleaseMark("shop", NAME, 1),
     )
     restore = Request("restore", by=f"{NAME}#1", backup=Backup(1, 2, rules=RulesRecord(1)))
     return [

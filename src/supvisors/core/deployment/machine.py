@@ -315,7 +315,7 @@ def _wait(progress: Progress, waiting_for: str, seen: Observation) -> Progress:
     """Wait between two batches, or fail if that has taken too long."""
     deployment = progress.deployment
     if _is_late(deployment, seen):
-        return fail(progress, f"--timeout expired while waiting for {waiting_for}")
+        return fail(progress, f"the timeout expired while waiting for {waiting_for}")
 
     # The short pauses of a healthy rollout are not worth a write for each batch.
     if seen.unchanged_s < 1:
@@ -339,7 +339,7 @@ def _wait_for_hosts(progress: Progress, steps: list[HostStep], seen: Observation
     step = steps[0]
     report = seen.reports.get(step.host)
     waiting_for = (report and report.waiting_for) or seen.pending_start or "a response"
-    failure = f"--timeout expired while waiting for {waiting_for}"
+    failure = f"the timeout expired while waiting for {waiting_for}"
     failed = replace(step, state=StepState.FAILED, failure=failure, detail="")
     return fail(progress.with_steps([failed]), failure, host=step.host)
 
@@ -390,7 +390,7 @@ def _followed_back(deployment: Deployment, step: HostStep, seen: Observation) ->
     # The other hosts must not keep the failed release because this one does not recover.
     waiting_for = report.waiting_for or seen.pending_start
     if _is_late(deployment, seen) and not report.is_slow:
-        detail = f"--timeout expired while waiting for {waiting_for or 'the host'}"
+        detail = f"the timeout expired while waiting for {waiting_for or 'the host'}"
         return replace(step, state=StepState.REVERTED, detail=detail)
     return replace(step, detail=waiting_for)
 

@@ -40,7 +40,7 @@ def summary(progress: Progress) -> str:
             exception = f", except on {_names(kept)}" if kept else ""
             return f"{subject} {_failure(deployment)} and was reverted{exception}"
         case DeploymentState.FAILED:
-            return f"{subject} {_failure(deployment)} and was kept because of --no-revert"
+            return f"{subject} {_failure(deployment)} and was kept, as requested"
         case DeploymentState.REPLACED:
             end = f"was replaced by update {deployment.number + 1}"
             if deployment.reason:
@@ -84,7 +84,7 @@ def warning_about(progress: Progress) -> Notice | None:
     item = str(deployment.number)
 
     if deployment.is_overdue:
-        title = f"{summary(progress)}, although its --timeout has expired"
+        title = f"{summary(progress)}, although its timeout has expired"
         return Notice("update_overdue", title, f"let it continue, or {_CANCEL}", item)
     if deployment.state is DeploymentState.REVERTING:
         return Notice("update_failed", summary(progress), item=item)

@@ -87,7 +87,7 @@ def test_the_next_host_waits_and_the_timeout_reverts(seen: Observation) -> None:
 
     late = advance(progress, replace(seen, unchanged_s=LATE_S)).deployment
     assert late.state is D.REVERTING
-    assert late.reason.startswith("--timeout expired while waiting for ")
+    assert late.reason.startswith("the timeout expired while waiting for ")
 
 
 def test_a_repair_does_not_wait_for_the_start_that_hangs() -> None:
