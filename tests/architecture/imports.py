@@ -107,7 +107,7 @@ ALLOWED = {
     ),
     "core.deployment": _core(
         f"{_CORE_BASE} core.cluster core.control_loop core.deployment.machine core.operators "
-        "core.reconciler core.replication core.rulebook"
+        "core.explain.deployments core.reconciler core.replication core.rulebook"
     ),
     "core.orchestration": _core(
         f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "

@@ -54,6 +54,7 @@ def test_handler_returns_the_result_type_of_its_row(name: str) -> None:
         handlers.Computation,
         handlers.ForHttpServer,
         handlers.FromDisk,
+        handlers.Survey,
     )
     for each in get_args(declared) if get_origin(declared) in (Union, UnionType) else [declared]:
         result = get_args(each)[0] if get_origin(each) in (*wrappers, handlers.Parallel) else each

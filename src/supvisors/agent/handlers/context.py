@@ -259,17 +259,19 @@ class Parallel(Generic[_Result_co]):
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class Survey(Generic[_Result_co]):
     """Returned by a command handler to query several hosts, and then continue with the results.
 
     Attributes:
         queries: by host.
-        proceed: receives the current context, and the results and the error messages by host. It
-            returns what a handler may return, or raises `CommandRejectedError`.
+        proceed: receives the current context, and the results and the error messages by host. It may
+            raise `CommandRejectedError`.
     """
 
     queries: Mapping[str, Callable[[RequestId], RemoteQuery]]
-    proceed: Callable[[CommandContext, Mapping[str, str], Mapping[str, str]], object]
+    proceed: Callable[
+        [CommandContext, Mapping[str, str], Mapping[str, str]], _Result_co | Deferred[_Result_co]
+    ]
 
 
 @dataclass(frozen=True, slots=True)

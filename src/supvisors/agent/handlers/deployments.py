@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -41,8 +41,9 @@ from supvisors.domain.model import AddressState
 _DIGEST_LENGTH: Final = 16
 #: The limit of each time that a command may set.
 _SECONDS_MAX: Final = 7 * 86_400
-#: The release that cannot read the records of a deployment.
+#: The release that ignores the records of a deployment, and would drop them as the master.
 _INCOMPATIBLE_VERSION: Final = "3.0.0b1"
+_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True)
@@ -67,7 +68,7 @@ class _Readings:
         return hashlib.sha256(ascii(digests).encode()).hexdigest()[:_DIGEST_LENGTH]
 
 
-def preview_deployment(context: CommandContext, hosts: str, without: str) -> Survey:
+def preview_deployment(context: CommandContext, hosts: str, without: str) -> Survey[PreviewBody]:
     """Make the hosts reread their files, and return what a deployment would change."""
 
     def describe(context: CommandContext, readings: _Readings) -> PreviewBody:
@@ -98,7 +99,7 @@ def begin_deployment(
     healthy_time: int,
     revert: bool,
     digest: str,
-) -> Survey:
+) -> Survey[int]:
     """Make the hosts reread their files, and have the master deploy the changes."""
     _check_range("at_a_time", at_a_time, 1)
     _check_range("timeout", timeout, 1)
@@ -231,7 +232,7 @@ def _check_range(name: str, value: int, minimum: int) -> None:
 
 
 def _check_directors(context: CommandContext) -> None:
-    """Reject a deployment whose records would keep a director from following the table."""
+    """Reject a deployment that a director could not continue if it became the master."""
     view = context.view
     for host, version in view.versions:
         if version == _INCOMPATIBLE_VERSION and host in (view.directors or (host,)):
@@ -254,8 +255,8 @@ def _read_files(
     context: CommandContext,
     hosts: str,
     without: str,
-    proceed: Callable[[CommandContext, _Readings], object],
-) -> Survey:
+    proceed: Callable[[CommandContext, _Readings], _Result | Deferred[_Result]],
+) -> Survey[_Result]:
     """Make the chosen hosts reread their files, and call `proceed` with the results."""
     named = hosts.replace(",", " ").split()
     excluded = without.replace(",", " ").split()
@@ -268,7 +269,7 @@ def _read_files(
 
     def collect(
         context: CommandContext, results: Mapping[str, str], errors: Mapping[str, str]
-    ) -> object:
+    ) -> _Result | Deferred[_Result]:
         return proceed(context, _decoded(context, results, errors, skipped))
 
     queries = {

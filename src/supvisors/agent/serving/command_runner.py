@@ -207,7 +207,7 @@ class CommandRunner:
             part = Invocation(f"{call.request} {name}", call.method, (), partial(collect, name))
             self.defer(part, handlers.Deferred(make_input))
 
-    async def _survey(self, call: Invocation, survey: handlers.Survey) -> None:
+    async def _survey(self, call: Invocation, survey: handlers.Survey[object]) -> None:
         """Query the hosts, a few at a time, and then let the handler continue."""
         slots = asyncio.Semaphore(SURVEY_CALLS_MAX)
         results: dict[str, str] = {}
