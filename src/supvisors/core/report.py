@@ -400,6 +400,7 @@ class SelfReport:
             findings=tuple(findings),
             jobs=jobs,
             standbys=() if is_member else views.standbys.statuses(self._indispensable_voters()),
+            rules_timestamp=self._orchestrator.rules.stored.timestamp,
             versions=tuple(self._versions()),
             deployments=deployments,
             is_current=views.is_current,

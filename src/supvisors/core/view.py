@@ -195,6 +195,8 @@ class ClusterView:
     running: Mapping[str, int] = field(default_factory=dict)
     jobs: tuple[JobStatus, ...] = ()
     standbys: tuple[StandbyStatus, ...] = ()
+    #: That of the stored rules which this agent uses, or 0.
+    rules_timestamp: int = 0
     #: Each other address that is RUNNING, with the version of its agent.
     versions: tuple[tuple[str, str], ...] = ()
     #: The last few deployments, the oldest first. A member has none.

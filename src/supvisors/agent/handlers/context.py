@@ -264,8 +264,8 @@ class Survey(Generic[_Result_co]):
 
     Attributes:
         queries: by host.
-        proceed: receives the current context, and the results and the error messages by host. It may
-            raise `CommandRejectedError`.
+        proceed: receives the current context, and the results and the error messages by host. It
+            may raise `CommandRejectedError`.
     """
 
     queries: Mapping[str, Callable[[RequestId], RemoteQuery]]

@@ -130,7 +130,7 @@ def begin_deployment(
         request = Request(
             "begin_deployment",
             rules=rules.record if rules is not None else None,
-            replaces=rules.replaces if rules is not None else None,
+            replaces=context.view.rules_timestamp,
             deployment=deployment,
             steps=tuple(readings.steps),
         )

@@ -47,6 +47,7 @@ from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQ
 from supvisors.core.protocol.messages import Call, ClusterStop, Request, Vote
 from supvisors.core.protocol.records import (
     MARK_KINDS,
+    NO_STORED_RULES,
     ClusterRecord,
     DesiredState,
     Key,
@@ -333,14 +334,15 @@ class Orchestrator:
         return self._store_rules(request)
 
     def _store_rules(self, request: Request) -> list[RulesRecord]:
-        rules = request.rules
-        if rules is None:
-            return []
-
-        latest = self._table.get(rules.key)
+        # A repair that needs no new rules must not follow a reversal that has just changed them.
+        latest = self._table.get(NO_STORED_RULES.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
         if request.replaces not in (None, previous):
             raise MasterNotReadyError("the rules have just been changed by another command")
+
+        rules = request.rules
+        if rules is None:
+            return []
 
         # Only rules that an earlier master has stored have a timestamp already.
         timestamp = rules.timestamp or max(previous + 1, self.desired.new_timestamp())
