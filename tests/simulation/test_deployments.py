@@ -168,7 +168,9 @@ def test_repair_replaces_a_deployment_that_waits_for_its_release() -> None:
     assert releases(world) == [3, 3, 3]
 
 
-@pytest.mark.parametrize(("name", "seed"), [("mesh", 33327), ("star", 33077), ("nats", 33087)])
+@pytest.mark.parametrize(
+    ("name", "seed"), [("mesh", 33327), ("mesh", 33120), ("star", 33077), ("nats", 33087)]
+)
 def test_random_seed_deploys_without_a_violation(name: str, seed: int) -> None:
     world = WORLDS[name](seed)
     outcome = run_world(world)

@@ -146,13 +146,29 @@ def _cause_to_leave_host(
     # An optional service must still not take a colocated application with it.
     is_failing_service = slot.rule.is_service and run.failures > 0
     may_take_others = slot.rule.required or not application.rule.is_colocated
-    if drain := drain_of(cluster, run, even_if_manual=is_failing_service and may_take_others):
+    must_leave = (is_failing_service and may_take_others) or _prevents_failover(application)
+    if drain := drain_of(cluster, run, even_if_manual=must_leave):
         return drain
 
     # Its supervisord has died, so nothing would restart it there.
     if cluster.host(run.address).is_abandoned and slot.rule.is_restarted:
         return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
     return None
+
+
+def _prevents_failover(application: Application) -> bool:
+    """Return whether a colocated application has lost a required program with its previous home.
+
+    A worker that was started by hand on a drained host then makes that host the home, where the
+    web server could never start.
+    """
+    if not application.rule.is_colocated:
+        return False
+    return any(
+        slot.rule.required and not slot.desired.is_unwanted and is_ended_by_host(slot.run)
+        for slot in application.slots
+        if slot.run is not None
+    )
 
 
 def _cause_for_unhealthy(
