@@ -802,7 +802,8 @@ class DeploymentBody(TypedDict):
     The times are in POSIX seconds; `ended_at` is 0 before the end. `overdue` means that `timeout`
     has expired during a stop or an init job. `reason` is why it has failed, and `failed_on` on
     which host, if one is at fault. After a success, `untested` names the changed programs that have
-    run nowhere, and `still_failing` those that have worked neither before nor after it.
+    run nowhere, `unchecked` those with a check that could not be attempted, and `still_failing`
+    those that have worked neither before nor after it.
     """
 
     number: int
@@ -824,6 +825,7 @@ class DeploymentBody(TypedDict):
     failed_on: str
     cancelled: bool
     untested: list[str]
+    unchecked: list[str]
     still_failing: list[str]
     hosts: list[StepBody]
 

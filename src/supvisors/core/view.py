@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, Literal, NamedTuple
 
-from supvisors.core.deployment.machine import Progress
+from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.protocol.records import JobRecord
@@ -200,7 +200,7 @@ class ClusterView:
     #: Each other address that is RUNNING, with the version of its agent.
     versions: tuple[tuple[str, str], ...] = ()
     #: The last few deployments, the oldest first. A member has none.
-    deployments: tuple[Progress, ...] = ()
+    deployments: tuple[DeploymentRecords, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:

@@ -65,6 +65,19 @@ class StepState(StrEnum):
     SKIPPED = "skipped"
 
 
+class Relation(StrEnum):
+    """How a new command relates to the latest deployment."""
+
+    #: That one has ended, or there is none.
+    FOLLOWS = "follows"
+    #: It has the same files, so the command only shows its progress.
+    ATTACHES = "attaches"
+    #: It has other files, and has failed or is waiting. The command may be its repair.
+    REPLACES = "replaces"
+    #: It has other files, and is making progress.
+    CONFLICTS = "conflicts"
+
+
 class StepAction(StrEnum):
     """What the master asks a host to do."""
 
@@ -135,6 +148,7 @@ class StepReport:
         has_init_jobs: while PENDING, loading would repeat an init job.
         is_active: while PENDING, a process of the changed groups runs on the host.
         tested, untested: the changed programs that have run on this host, and those that have not.
+        unchecked: those of `tested` that have a check which could not be attempted.
         still_failing: those of `StepCommand.were_failing` that do not work now either.
         has_other_files: after a failure, the files may differ from the definitions that are loaded.
     """
@@ -151,6 +165,7 @@ class StepReport:
     is_active: bool = False
     tested: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
     still_failing: tuple[str, ...] = ()
     has_other_files: bool = False
 

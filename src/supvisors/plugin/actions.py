@@ -92,7 +92,7 @@ class SupervisorActions:
             "restart": self._restart,
             "shutdown": self._shutdown,
             "witness": self._handle_probe_request,
-            "reread": lambda: json.dumps(update.reread()),
+            "reread": lambda argument="": json.dumps(update.reread(is_preview=bool(argument))),
             "deploy": lambda argument: update.perform(StepCommand.decode(argument)).encode(),
             "failure_output": lambda: json.dumps(update.failure_output()),
         }
@@ -298,8 +298,12 @@ class SupervisorActions:
         checked = execution_from_json(execution)
         self._tracker.health.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
 
-    def _record_evidence(self, namespec: str, execution: object, awaited: str) -> None:
-        self._tracker.health.record_evidence(namespec, execution_from_json(execution), str(awaited))
+    def _record_evidence(
+        self, namespec: str, execution: object, awaited: str, has_skipped: bool = False
+    ) -> None:
+        self._tracker.health.record_evidence(
+            namespec, execution_from_json(execution), str(awaited), has_skipped=bool(has_skipped)
+        )
 
     def _restart_unhealthy(
         self, namespec: str, execution: object, has_worked: bool = True

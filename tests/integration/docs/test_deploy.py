@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.needs("netns", "mmdebstrap", "debian-12"), pytest.mark
 PAGE = re.sub(
     r"update --yes|--rolling 1", r"\g<0> --healthy-time 1", (ROOT / "docs/deploy.md").read_text()
 )
-_, SETUP, NEW_CODE, CHANGE, FAILURE, _, REPLICAS, ROLLING = sections(PAGE).values()
+_, SETUP, NEW_CODE, CHANGE, FAILURE, _, _, REPLICAS, ROLLING = sections(PAGE).values()
 PROXY = sections((ROOT / "docs/service-address.md").read_text())["nginx"]
 #: The reader's application. It responds with its host and release.
 RELEASES = """

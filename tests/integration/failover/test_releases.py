@@ -654,7 +654,7 @@ def test_an_update_stops_no_program_whose_requirement_is_down(tmp_path: Path) ->
     with open_shop(tmp_path, "db web", web="<requires>:db</requires>", count=1) as shop:
         shop.run("stop", "shop:db")
         shop.write(web="v2")
-        assert_mentions(shop.update("--timeout", "2", status=1), "could not start again", "shop:db")
+        assert_mentions(shop.update("--timeout", "2", status=1), "was not restarted", "shop:db")
         assert shop.journal() == []
 
 

@@ -113,6 +113,98 @@ def test_a_changed_check_is_tested_against_the_running_process(
     assert_mentions(update(hosts, 1), "gamma", "supervisord.conf:", "'none'")
 
 
+def test_a_check_that_is_corrected_passes_and_one_that_cannot_work_does_not(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    def web(check: str) -> str:
+        return program("web", check, "echo listening; exec sleep 1000")
+
+    write(hosts, web("readiness = log=lisening within=1"))
+    conf = hosts.by_name["beta"].conf
+    assert run("cluster", "update", "--yes", "--no-revert", "-c", conf).returncode == 1
+    write(hosts, web("readiness = log=listening within=2"))
+    update(hosts)
+
+    for check in ("readiness = log=never within=1", "liveness = exec=missing period=1"):
+        write(hosts, web(check))
+        assert_mentions(update(hosts, 1), "fails a new check", "reverted")
+
+    write(hosts, web("liveness = watchdog=5"))
+    assert "a check of web:web could not be attempted" in update(hosts)
+    assert len(starts(tmp_path, "web")) == 2
+
+    write(hosts, web("numprocs = 0"))
+    assert "stops: web:web" in update(hosts)
+
+
+def test_the_command_of_a_check_belongs_to_the_release(hosts: LiveCluster, tmp_path: Path) -> None:
+    def web(name: str, command: str, script: str = "exec sleep 1000") -> str:
+        checks = f"readiness = exec={name} within=5\nliveness = exec={name} period=1 failures=1"
+        section = f"[supvisors_check:{name}]\ncommand = {command}\nallow_root = true\n"
+        return program("web", checks, script) + section
+
+    write(hosts, web("ping", "true"))
+    update(hosts)
+    write(hosts, web("ping", "false"))
+    assert_mentions(update(hosts, 1), "fails a new check", "reverted")
+    assert len(starts(tmp_path, "web")) == 1
+
+    # The previous release becomes ready with a command that the files no longer have.
+    write(hosts, web("renamed", "true", "exit 1"))
+    assert "reverted" in update(hosts, 1)
+    record = hosts.by_name["alpha"].rpc().supvisors.get_deployment()
+    assert [step["detail"] for step in record["hosts"] if step["state"] == "reverted"] == [""]
+
+
+def test_a_failure_on_the_previous_host_neither_fails_nor_excuses_a_release(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    def mail(script: str, options: str = "") -> str:
+        """Return a program that fails on the first host that tries it."""
+        first = "cmp -s %(here)s/host %(here)s/../first && exit 1"
+        mark = "echo %(here)s > %(here)s/host; cp -n %(here)s/host %(here)s/../first"
+        section = program("mail", f"startretries = 0\n{options}", f"{mark}; {first}; {script}")
+        return section.replace("startsecs = 0", "startsecs = 1")
+
+    write(hosts, program("web") + mail("exec sleep 1000"))
+    for host in hosts.by_name.values():
+        host.ctl("update")
+    wait_for(lambda: len(set(starts(tmp_path, "mail"))) == 2, hosts.logs)
+
+    write(hosts, program("web") + mail("exec sleep 1000", "memory_limit = 1GB"))
+    update(hosts)
+    write(hosts, program("web", "environment = A=1") + mail("sleep 2; exit 1"))
+    assert_mentions(update(hosts, 1, healthy_s="4"), "mail:mail crashed", "reverted")
+
+
+def test_a_store_is_updated_before_a_worker_that_exits_without_it(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    def application(version: str) -> str:
+        store = program("store", "addresses = gamma", f"echo $$ > {tmp_path}/pid; exec sleep 1000")
+        script = f"pid=$(cat {tmp_path}/pid); while kill -0 $pid; do sleep 0.1; done; exit 1"
+        worker = program("worker", "addresses = alpha\nrequires = :store", script)
+        settings = f"startsecs = 1\nautorestart = true\nenvironment = VERSION={version}"
+        sections = (store + worker).replace("startsecs = 0\nfailover = spread", settings)
+        return f"[group:app]\nprograms = store, worker\nfailover = spread\n{sections}"
+
+    write(hosts, application("1"))
+    update(hosts)
+    write(hosts, application("2"))
+    update(hosts, healthy_s="1")
+    assert starts(tmp_path, "store") == ["gamma", "gamma"]
+
+
+def test_a_job_stays_on_the_only_host_that_keeps_it(hosts: LiveCluster, tmp_path: Path) -> None:
+    write(hosts, program("web") + program("backup", "schedule = 0 0 29 2 *", "true"))
+    update(hosts)
+    write(hosts, program("web"), "alpha", "gamma")
+    update(hosts)
+
+    hosts.by_name["alpha"].rpc().supvisors.start_process("CONFIG", "backup:backup", "", False)
+    wait_for(lambda: starts(tmp_path, "backup") == ["beta"], hosts.logs)
+
+
 def test_a_check_needs_no_failover_and_an_invalid_one_blocks_nothing(
     hosts: LiveCluster, tmp_path: Path
 ) -> None:

@@ -225,7 +225,7 @@ def a_failing_program_stops_the_update(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
     output = run_command(hosts, update, yes=True, no_revert=True)
     assert "alpha: failed: bad:bad failed to start" in output
-    assert "not started on beta, gamma" in output
+    assert "not loaded on beta, gamma" in output
     assert "bad:bad" not in hosts.by_name["beta"].states()
     retry = run_command(hosts, update, yes=True)
     assert "alpha: failed: bad:bad failed to start" in retry
@@ -245,7 +245,7 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
             no_revert=True,
         )
         assert "alpha: failed: bad:bad " in output
-        assert "not started on beta" in output
+        assert "not loaded on beta" in output
         assert "bad:bad" not in hosts.by_name["beta"].states()
     for name in ("alpha", "beta"):  # a director and a member
         wait_for(partial(has_crash_loop_warning, hosts, name), hosts.logs, every_s=EVERY_S)

@@ -24,6 +24,7 @@ from supvisors.agent.handlers import (
     FromDisk,
     Immediate,
     Parallel,
+    Survey,
     Verified,
     perform,
 )
@@ -73,6 +74,12 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "count": (0, 1),
     "rolling": (0, 0, 1, 2),
     "healthy_time": (0, 10),
+    "timeout": (1, 300),
+    "revert": (True, False),
+    "number": (0, 1),
+    "hosts": ("", "beta", "alpha,beta"),
+    "without": ("", "gamma"),
+    "group": ("", "shop"),
     "healthy_s": (0, 10),
     "step": ("apply", "try", "revert"),
     "here": (False, False, True),
@@ -208,6 +215,9 @@ class XmlRpc(FuzzTarget):
             result = result.work() if isinstance(result, Computation) else result
             result = asyncio.run(result.work()) if isinstance(result, FromDisk) else result
             result = result.request() if isinstance(result, Verified) else result
+            if isinstance(result, Survey):
+                responses = {host: self.rng.choice(TEXTS) for host in result.queries}
+                result = result.proceed(context, responses, {})
         except CommandRejectedError as refused:
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core.deployment.deployments import Deployments
-from supvisors.core.deployment.machine import Progress
+from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.deployment.observer import ProgramObserver
 from supvisors.core.deployment.standbys import Standbys
 from supvisors.domain.deployments import DeploymentState, StepState
@@ -90,7 +90,7 @@ class Script:
             assert not world.is_healed, f"the deployment has not reached {self.when!r}"
             world.scheduler.schedule(_POLL_S, partial(self._poll, world))
 
-    def _is_due(self, progress: Progress) -> bool:
+    def _is_due(self, progress: DeploymentRecords) -> bool:
         return self.when is progress.deployment.state or self.when is progress.steps["beta"].state
 
 

@@ -12,7 +12,7 @@ from random import Random
 from typing import Final
 
 from supvisors.core import ClusterView, Policy
-from supvisors.core.deployment.machine import Progress
+from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.domain.deployments import DeploymentState, StepState
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Deployment, History, HostState, Release
@@ -106,7 +106,7 @@ class Deployer:
         history: History,
     ) -> None:
         self.missed: Collection[str] = ()
-        self.latest: Progress | None = None
+        self.latest: DeploymentRecords | None = None
         self._scheduler = scheduler
         self._hosts = hosts
         self._operators = operators
@@ -216,7 +216,7 @@ class Deployer:
                 self.latest = progress
                 self._record(progress)
 
-    def _record(self, progress: Progress) -> None:
+    def _record(self, progress: DeploymentRecords) -> None:
         record = progress.deployment
         now_s = self._scheduler.now_s
         if record.timestamp not in self._by_timestamp:
@@ -235,7 +235,7 @@ class Deployer:
         deployment.is_cancelled = record.is_cancelled
         deployment.skipped = tuple(step.host for step in progress.in_state(StepState.SKIPPED))
 
-    def _begun(self, progress: Progress) -> Deployment:
+    def _begun(self, progress: DeploymentRecords) -> Deployment:
         steps = [step for step in progress.steps.values() if step.changes]
         releases = self._history.releases
         number = max((int(step.changes[0].new) for step in steps), default=releases[-1].number)

@@ -50,6 +50,7 @@ def record(state: str, *steps: dict[str, str]) -> dict[str, Any]:
         "waiting_for": "",
         "overdue": False,
         "untested": [],
+        "unchecked": [],
         "still_failing": [],
     }
 
@@ -111,11 +112,18 @@ def test_nothing_is_updated_without_yes_or_with_an_error_on_a_host(tmp_path: Pat
     assert [call[0] for call in stub.requests] == ["preview_deployment"] * 2
 
 
+def test_invalid_files_are_not_taken_for_those_of_the_running_update(tmp_path: Path) -> None:
+    shown = preview({}, problems={"a": "invalid"}, relation="attaches", running=7)
+    stub = cluster_stub(preview_deployment=shown)
+    with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="errors on a"):
+        update(yes=True, conf=conf)
+
+
 def test_the_json_result_lists_the_hosts_of_a_failure(tmp_path: Path, capsys: Capture) -> None:
     steps = step("a", "passed"), step("b", "failed", failure="it crashed"), step("c", "pending")
     stub = cluster_stub(get_deployment=record("failed", *steps), get_failure_output="KeyError")
 
-    with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="not started on c"):
+    with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="not loaded on c"):
         update(rolling=2, no_revert=True, yes=True, as_json=True, conf=conf)
 
     result = json.loads(capsys.readouterr().out)

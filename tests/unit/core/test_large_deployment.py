@@ -8,7 +8,7 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from supvisors.core.deployment.machine import Progress
+from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.protocol.inputs import (
     CallResultReceived,
     Input,
@@ -67,7 +67,7 @@ class Fleet(CoreWithManyPeers):
         assert self._progress().deployment.state is DeploymentState.SUCCEEDED
         assert len(self._progress().in_state(StepState.CONFIRMED)) == size
 
-    def _progress(self) -> Progress:
+    def _progress(self) -> DeploymentRecords:
         return self.core._orchestrator.deployments.stored()[-1]
 
     def _is_active(self, host: str) -> bool:

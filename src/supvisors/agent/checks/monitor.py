@@ -95,6 +95,10 @@ class _RootNotAllowedError(AttemptError):
     """A command was skipped, because it must not run as root."""
 
 
+class _InvalidCommandError(AttemptError):
+    """The section of a command is missing, or the command cannot be executed."""
+
+
 class ExecutionFacts(msgspec.Struct):
     """The plugin's facts about a process; see `_describe_execution` in `plugin/actions.py`."""
 
@@ -168,7 +172,10 @@ class Monitor:
         self._loaded = NO_LOADED_CHECKS
         #: The checks that have yet to pass for the first time, if the plugin needs that evidence.
         self._awaited: list[str] = []
+        #: One of them could not be attempted, and is no longer awaited.
+        self._has_skipped_check = False
         self._has_new_evidence = asyncio.Event()
+        self._began_s = now_s()
 
         self._has_facts = False
         self._is_triggered = asyncio.Event()
@@ -180,6 +187,7 @@ class Monitor:
         self._root_problems: dict[object, asyncio.Future[str | Exception]] = {}
         #: By channel, the offset and file ID to read next, and the end of the text before them.
         self._log_positions: dict[str, tuple[int, int, str]] = {}
+        self._has_lost_output = False
 
         self._tasks = {"begin": start_task(self._begin())}
 
@@ -239,13 +247,13 @@ class Monitor:
             limits["memory_limit"] = MEMORY_FAILURES
         self._counts = FailureCounts(limits)
 
+        self._log_positions = {name: (*start, "") for name, start in self._facts.logs.items()}
         if self._facts.needs_evidence:
             self._awaited = list(limits)
             self._begin_readiness_test()
             self._tasks["evidence"] = start_task(self._report_evidence())
 
         self._has_facts = True
-        self._log_positions = {name: (*start, "") for name, start in self._facts.logs.items()}
         self.update(self.run)
 
     # --- requests to supervisord -----------------------------------------------------------
@@ -289,6 +297,12 @@ class Monitor:
         facts = self._facts
         return max((facts.paused_s or facts.spawned_s) + within_s, facts.extended_s)
 
+    def _readiness_deadline_s(self, check: Check) -> float:
+        """Return the same for a readiness check. One that corrects a wrong port begins anew."""
+        if self._facts.is_on_test:
+            return self._began_s + check.within_s
+        return self._deadline_s(check.within_s)
+
     async def _report(self, outcome: CheckOutcome, reason: str = "") -> None:
         execution = self.run.execution_id
         is_newly_late = outcome is CheckOutcome.LATE and self.run.health is not HealthState.LATE
@@ -304,15 +318,21 @@ class Monitor:
         while True:
             self._has_new_evidence.clear()
             awaited = next(iter(self._awaited), "")
-            await self._request("evidence", execution=self.run.execution_id, awaited=awaited)
+            await self._request(
+                "evidence",
+                execution=self.run.execution_id,
+                awaited=awaited,
+                has_skipped=self._has_skipped_check,
+            )
             if not awaited:
                 return
             await self._has_new_evidence.wait()
 
-    def _stop_awaiting(self, element: str) -> None:
-        """Record that a check has passed, or that it cannot be attempted, which is a warning."""
+    def _stop_awaiting(self, element: str, *, is_skipped: bool = False) -> None:
+        """Record that a check has passed, or that it cannot be attempted."""
         if element in self._awaited:
             self._awaited.remove(element)
+            self._has_skipped_check |= is_skipped
             self._has_new_evidence.set()
 
     def _begin_readiness_test(self) -> None:
@@ -321,15 +341,17 @@ class Monitor:
         if check is None or not (self._facts.is_on_test and self.run.has_passed):
             return
 
-        # A process writes its text or sends READY=1 only when it starts.
-        if check.kind not in (CheckKind.LOG, CheckKind.NOTIFY):
-            self._awaited.insert(0, "readiness")
-            self._tasks["test"] = start_task(self._test_readiness(check))
+        self._awaited.insert(0, "readiness")
+        self._tasks["test"] = start_task(self._test_readiness(check))
 
     async def _test_readiness(self, check: Check) -> None:
         deadline_s = now_s() + check.within_s
         while True:
             failure, hint = await self._attempt_readiness(check)
+            if self._is_untestable(check, failure):
+                self.warnings.pop("readiness", None)
+                self._stop_awaiting("readiness", is_skipped=True)
+                return
             if not failure:
                 self._stop_awaiting("readiness")
                 return
@@ -341,6 +363,15 @@ class Monitor:
                 )
                 return
             await asyncio.sleep(min(check.period_s, deadline_s - now_s()))
+
+    def _is_untestable(self, check: Check, failure: str) -> bool:
+        """Return whether only the next start can show if a readiness check works."""
+        # A process gets its socket, sends READY=1 and writes its text only when it starts.
+        if check.kind is CheckKind.NOTIFY:
+            return not self._facts.is_ready
+        if check.kind is CheckKind.LOG:
+            return bool(failure) and (self._has_lost_output or self._facts.is_adopted)
+        return "skipped" in self.warnings
 
     # --- readiness -------------------------------------------------------------------------
 
@@ -379,7 +410,7 @@ class Monitor:
         assert check is not None
         while True:
             await self._refresh_notifications()
-            if (left_s := self._deadline_s(check.within_s) - now_s()) <= 0:
+            if (left_s := self._readiness_deadline_s(check) - now_s()) <= 0:
                 break
             await asyncio.sleep(min(left_s, check.within_s))
         # The process may have become ready while the agent was down, so wait for one attempt.
@@ -390,7 +421,8 @@ class Monitor:
 
     async def _report_not_ready(self, check: Check) -> None:
         run = self.run
-        is_late = self._is_late or run.health is HealthState.LATE
+        was_late = run.health is HealthState.LATE and not self._facts.is_on_test
+        is_late = self._is_late or was_late
         result = "has not passed"
         if is_late:
             # A process stays LATE if new rules raise `within`, but it has not missed the new limit.
@@ -399,7 +431,7 @@ class Monitor:
         failure, hint = self._readiness_failure
         reason = self._reason("readiness", check, f"{result}: {failure}", hint)
         health = HealthState.LATE if is_late else HealthState.WAITING
-        is_new = (run.health, run.health_reason) != (health, reason)
+        is_new = (run.health, run.health_reason) != (health, reason) or self._facts.is_on_test
         if is_new and run.health is not HealthState.UNHEALTHY:
             await self._report(CheckOutcome.LATE if is_late else CheckOutcome.PENDING, reason)
 
@@ -413,7 +445,7 @@ class Monitor:
         while check.kind is CheckKind.WATCHDOG:
             await self._check_watchdog(check)
             self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
-            self._stop_awaiting("liveness")
+            self._stop_awaiting("liveness", is_skipped=True)
             if self._facts.notify != "open":
                 return
             await asyncio.sleep(RETRY_S)  # supervisord, which receives the pings, may resume
@@ -433,9 +465,9 @@ class Monitor:
             began_s = now_s()
             try:
                 failure = await self._attempt("liveness", check)
-            except AttemptError:
+            except AttemptError as error:
                 self._counts.skip("liveness")
-                self._stop_awaiting("liveness")
+                await self._handle_impossible_attempt(check, error)
                 continue
 
             if failure:
@@ -450,6 +482,14 @@ class Monitor:
             else:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
                 await self._count("liveness", reason, began_s)
+
+    async def _handle_impossible_attempt(self, check: Check, error: AttemptError) -> None:
+        """Fail the test of a liveness check whose command does not exist, as after a typo."""
+        if self._facts.is_on_test and isinstance(error, _InvalidCommandError):
+            reason = self._reason("liveness", check, f"cannot run: {error.notice.title}")
+            await self._report(CheckOutcome.FAILED, reason)
+        else:
+            self._stop_awaiting("liveness", is_skipped=True)
 
     def _allowance_end_s(self, check: Check) -> float:
         """Return the time before which failures of the liveness check do not count."""
@@ -512,7 +552,7 @@ class Monitor:
             except AttemptError as error:
                 self._set_warning("memory_limit", error)
                 self._counts.skip("memory_limit")
-                self._stop_awaiting("memory_limit")
+                self._stop_awaiting("memory_limit", is_skipped=True)
             else:
                 self._set_warning("memory_limit", None)
                 await self._count("memory_limit", failure and f"memory_limit {failure}", began_s)
@@ -637,7 +677,7 @@ class Monitor:
                 return await probe_command(argv, variables, facts.directory, facts.uid, output)
         except AttemptError as error:
             problem = str(error)
-        raise AttemptError(
+        raise _InvalidCommandError(
             problem,
             f"set a valid command in [supvisors_check:{name}], then run 'supervisorctl reread'",
         )
@@ -683,6 +723,7 @@ class Monitor:
                 continue
 
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
+            self._has_lost_output |= has_gap
             searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
             if text in searched:
                 return ""

@@ -29,18 +29,19 @@ from supvisors.api.results import (
     RereadBody,
     StepBody,
 )
-from supvisors.core.deployment.machine import Progress
-from supvisors.core.deployment.submission import Relation, relation_to
+from supvisors.core.deployment.machine import DeploymentRecords
+from supvisors.core.deployment.submission import relation_to
 from supvisors.core.explain.deployments import current, summary, warning_about
 from supvisors.core.protocol.inputs import MasterRequest, RemoteQuery
+from supvisors.core.protocol.limits import NAME_LENGTH_MAX
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import NAMES_STORED_MAX, DefinitionChange, Deployment, HostStep
-from supvisors.domain.deployments import DeploymentState, StepState
+from supvisors.domain.deployments import DeploymentState, Relation, StepState
 from supvisors.domain.model import AddressState
 
 _DIGEST_LENGTH: Final = 16
-#: The limit of each time that a command may set.
-_SECONDS_MAX: Final = 7 * 86_400
+#: The limit of each number in a command. As a time, it is a week.
+_NUMBER_MAX: Final = 7 * 86_400
 #: The release that ignores the records of a deployment, and would drop them as the master.
 _INCOMPATIBLE_VERSION: Final = "3.0.0b1"
 _Result = TypeVar("_Result")
@@ -84,10 +85,10 @@ def preview_deployment(context: CommandContext, hosts: str, without: str) -> Sur
             rules=describe_rules(context, rules) if rules is not None else [],
             digest=readings.digest,
             running=running,
-            relation=relation.name.lower(),
+            relation=relation.value,
         )
 
-    return _read_files(context, hosts, without, describe)
+    return _read_files(context, hosts, without, describe, is_preview=True)
 
 
 def begin_deployment(
@@ -136,7 +137,7 @@ def begin_deployment(
         )
         return _send(request)
 
-    return _read_files(context, hosts, without, submit)
+    return _read_files(context, hosts, without, submit, is_preview=False)
 
 
 def cancel_deployment(context: CommandContext) -> Deferred[int]:
@@ -150,7 +151,7 @@ def get_deployment(context: CommandContext, number: int) -> DeploymentBody:
     deployments = context.view.deployments
     for progress in reversed(deployments):
         if number in (0, progress.deployment.number):
-            return deployment_body(progress)
+            return _deployment_body(progress)
 
     if not deployments:
         raise CommandRejectedError("BAD_NAME", "the cluster has no record of an update")
@@ -159,7 +160,7 @@ def get_deployment(context: CommandContext, number: int) -> DeploymentBody:
     raise CommandRejectedError("BAD_NAME", text)
 
 
-def deployment_body(progress: Progress) -> DeploymentBody:
+def _deployment_body(progress: DeploymentRecords) -> DeploymentBody:
     """Return what the role `watch` may see of a deployment: neither digests nor rule options."""
     deployment = progress.deployment
     return DeploymentBody(
@@ -182,6 +183,7 @@ def deployment_body(progress: Progress) -> DeploymentBody:
         failed_on=deployment.failed_on,
         cancelled=deployment.is_cancelled,
         untested=list(deployment.untested),
+        unchecked=list(deployment.unchecked),
         still_failing=list(deployment.still_failing),
         hosts=[
             StepBody(
@@ -195,7 +197,7 @@ def deployment_body(progress: Progress) -> DeploymentBody:
     )
 
 
-def deployment_fields(deployments: Sequence[Progress]) -> DeploymentsPart:
+def deployment_fields(deployments: Sequence[DeploymentRecords]) -> DeploymentsPart:
     """Return the key `deployments` of the status and the summary, unless it would be empty."""
     bodies = [
         DeploymentStatusBody(
@@ -220,14 +222,14 @@ def _send(request: Request) -> Deferred[int]:
     )
 
 
-def _latest(context: CommandContext) -> Progress | None:
+def _latest(context: CommandContext) -> DeploymentRecords | None:
     deployments = context.view.deployments
     return deployments[-1] if deployments else None
 
 
 def _check_range(name: str, value: int, minimum: int) -> None:
-    if not minimum <= value <= _SECONDS_MAX:
-        text = f"invalid {name} {value}: it must be from {minimum} to {_SECONDS_MAX}"
+    if not minimum <= value <= _NUMBER_MAX:
+        text = f"invalid {name} {value}: it must be from {minimum} to {_NUMBER_MAX}"
         raise CommandRejectedError("BAD_ARGUMENTS", text)
 
 
@@ -256,6 +258,8 @@ def _read_files(
     hosts: str,
     without: str,
     proceed: Callable[[CommandContext, _Readings], _Result | Deferred[_Result]],
+    *,
+    is_preview: bool,
 ) -> Survey[_Result]:
     """Make the chosen hosts reread their files, and call `proceed` with the results."""
     named = hosts.replace(",", " ").split()
@@ -272,8 +276,9 @@ def _read_files(
     ) -> _Result | Deferred[_Result]:
         return proceed(context, _decoded(context, results, errors, skipped))
 
+    argument = "preview" if is_preview else ""
     queries = {
-        name: partial(RemoteQuery, action="reread", address=name, namespec="", argument="")
+        name: partial(RemoteQuery, action="reread", address=name, namespec="", argument=argument)
         for name in chosen
         if name not in skipped
     }
@@ -320,7 +325,7 @@ def _decoded(
 
     were_failing = _were_failing(context, bodies)
     steps = [
-        HostStep(0, host, body["digest"][:_DIGEST_LENGTH], changes[host], were_failing[host])
+        HostStep(0, host, body["digest"][:NAME_LENGTH_MAX], changes[host], were_failing[host])
         for host, body in bodies.items()
     ]
     return _Readings(bodies, steps, problems, skipped)

@@ -130,7 +130,7 @@ def _arguments(call: RunLocal) -> dict[str, object]:
         arguments["extra_args"] = call.argument
     elif call.action == "renew":
         arguments["since_s"] = float(call.argument)
-    elif call.action in ("tail", "signal", "deploy"):
+    elif call.action in ("tail", "signal", "deploy", "reread"):
         arguments["argument"] = call.argument
     return arguments
 

@@ -71,17 +71,20 @@ class HostMaintenance:
             return await self._check
 
         done = await do(action)
-        if done.fault or action != "reread":
+        if action != "reread":
             return done
 
-        read = json.loads(done.result)
-        if "definitions" not in read:
+        # The action had no argument in 3.0.0b1.
+        if done.fault == "INCORRECT_PARAMETERS":
             return _failed(
                 f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}, which "
                 "cannot take part in an update. Hint: drain the host and restart its supervisord, "
                 "or run 'supervisorctl update' there"
             )
+        if done.fault:
+            return done
 
+        read = json.loads(done.result)
         written = msgspec.json.decode(read["rules"], type=GroupSections)
         unread = msgspec.convert(read["unread"], list[UnreadOption])
         checks = msgspec.convert(read["checks"], GroupSections)

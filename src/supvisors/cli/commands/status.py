@@ -30,8 +30,14 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
-from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
-from supvisors.cli.show.standbys import others_text, ready_text
+from supvisors.cli.show.health import (
+    copies_text,
+    health_text,
+    is_health_shown,
+    least_healthy_host,
+    others_text,
+    ready_text,
+)
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient

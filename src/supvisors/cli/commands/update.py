@@ -28,7 +28,7 @@ from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
-from supvisors.domain.deployments import DeploymentState
+from supvisors.domain.deployments import DeploymentState, Relation
 from supvisors.text.plain_text import printable
 
 _KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
@@ -48,7 +48,7 @@ def update(
             "--timeout",
             metavar="SECONDS",
             min=1,
-            help="How long to wait for each host to update. --healthy-time is added to this limit.",
+            help="Revert the update if a host takes longer than this, plus --healthy-time.",
         ),
     ] = DEPLOYMENT_TIMEOUT_S,
     healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
@@ -73,8 +73,8 @@ def update(
     changed programs must pass their checks and work for --healthy-time. Otherwise all hosts return
     to their previous definitions. Your files, code and data are never changed.
 
-    The cluster carries out the update, so it goes on if you interrupt this command. Repeat the
-    command to follow it again.
+    The master carries out the update, so it goes on if you interrupt this command. Repeat the
+    command to follow it again. It needs a master, and must run on a director or a console.
     """
     if cancel and (only or without or dry_run):
         raise typer.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
@@ -94,7 +94,7 @@ def update(
         return FAILURE if preview["problems"] else SUCCESS
 
     def begin() -> int:
-        if preview["relation"] == "attaches":
+        if _attaches(preview):
             return preview["running"]
         _confirm(preview, is_confirmed=yes, as_json=as_json)
         return agent.begin_deployment(
@@ -131,6 +131,11 @@ def _preview(agent: AgentClient, named: str, excluded: str) -> PreviewBody:
         raise CommandError(str(error)) from error  # an invalid file is no usage error
 
 
+def _attaches(preview: PreviewBody) -> bool:
+    """Return whether these files are being deployed. Invalid ones may be an attempted repair."""
+    return preview["relation"] == Relation.ATTACHES and not preview["problems"]
+
+
 def _cancel(agent: AgentClient, log: Callable[[str], None], *, as_json: bool) -> int:
     record = _follow(agent, agent.cancel_deployment, log, {} if as_json else None)
     assert record is not None, "the master rejects the request if no update is running"
@@ -154,13 +159,10 @@ def _follow(
         json_keys: with `--json`, what to print beside the result, even after an error.
     """
     number = 0
-    follower = Follower(agent, 0, log)
+    follower = Follower(agent, log)
     try:
         number = begin()
-        if not number:
-            return None
-        follower = Follower(agent, number, log)
-        return follower.follow()
+        return follower.follow(number) if number else None
     except KeyboardInterrupt:
         if not number:
             raise
@@ -179,7 +181,7 @@ def _confirm(preview: PreviewBody, *, is_confirmed: bool, as_json: bool) -> None
 
     # The master rejects a command that conflicts with a running update, and names that one.
     has_changes = preview["rules"] or any(each["definitions"] for each in preview["hosts"].values())
-    if is_confirmed or not has_changes or preview["relation"] == "conflicts":
+    if is_confirmed or not has_changes or preview["relation"] == Relation.CONFLICTS:
         return
     if as_json:
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
@@ -213,7 +215,7 @@ def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -
         return
 
     running = preview["running"]
-    if preview["relation"] == "attaches":
+    if _attaches(preview):
         _print_line(f"update {running} is already running with these files")
         return
 
@@ -225,9 +227,9 @@ def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -
         if preview["rules"]:
             all_hosts.print_grouped({"rules": preview["rules"]})
 
-    if preview["relation"] == "replaces":
+    if preview["relation"] == Relation.REPLACES:
         _print_line(f"this replaces update {running}, which has not ended")
-    if preview["relation"] == "conflicts":
+    if preview["relation"] == Relation.CONFLICTS:
         _print_line(f"update {running} is running with other files")
 
     # Otherwise the result names them, if the deployment has left them outdated.
@@ -252,6 +254,12 @@ def _report_success(agent: AgentClient, record: DeploymentBody, log: Callable[[s
         log(record["summary"])
     if untested := record["untested"]:
         log(f"not tested, because no updated host runs them: {all_hosts.names(untested)}")
+    if unchecked := record["unchecked"]:
+        log(
+            f"warning: a check of {all_hosts.names(unchecked)} could not be attempted, or has not "
+            "finished. Hint: see 'supvisors status'; a new notify, watchdog or log check is first "
+            "tested by a restart"
+        )
     _print_standby_warnings(agent, log)
 
 

@@ -31,7 +31,7 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.show.standbys import others_text, ready_text
+from supvisors.cli.show.health import others_text, ready_text
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.domain.model import StartingStrategy
 from supvisors.text.plain_text import json_text, printable

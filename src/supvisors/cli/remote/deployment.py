@@ -39,40 +39,39 @@ class Follower:
         output: by host, the end of the output of the program that has failed.
     """
 
-    def __init__(self, agent: AgentClient, number: int, log: Callable[[str], None]) -> None:
+    def __init__(self, agent: AgentClient, log: Callable[[str], None]) -> None:
         self._agent = agent
-        self._number = number
         self._log = log
         self._printed: set[tuple[str, str]] = set()
         self.record: DeploymentBody | None = None
         self.output: dict[str, str] = {}
 
-    def follow(self) -> DeploymentBody:
+    def follow(self, number: int) -> DeploymentBody:
         """Return the record once the deployment has ended, or has newly become overdue.
 
         Raises:
             CommandError: the local agent has stopped responding.
         """
         with waiting_for("the hosts to update") as show:
-            record = self._fetch()
+            record = self._fetch(number)
             was_overdue = record["overdue"]
             while not record["has_ended"] and (was_overdue or not record["overdue"]):
                 if lines := _waits(record):  # otherwise the next hosts begin in a moment
                     show(lines)
                 time.sleep(POLL_PERIOD_S)
-                record = self._fetch()
+                record = self._fetch(number)
         return record
 
-    def _fetch(self) -> DeploymentBody:
+    def _fetch(self, number: int) -> DeploymentBody:
         # The agent may be restarting, or its copy of the table may lack the new record.
         deadline_s = time.monotonic() + AGENT_TIMEOUT_S
         while True:
             try:
-                self.record = self._agent.get_deployment(number=self._number)
+                self.record = self._agent.get_deployment(number=number)
                 break
             except CommandError as error:
                 if time.monotonic() > deadline_s:
-                    text = f"update {self._number} goes on, but cannot be followed here ({error})"
+                    text = f"update {number} goes on, but cannot be followed here ({error})"
                     raise CommandError(text, f"on another host, {ATTACH_HINT}") from error
                 time.sleep(POLL_PERIOD_S)
 
@@ -122,7 +121,7 @@ def _waits(record: DeploymentBody) -> list[str]:
     return lines
 
 
-def hosts_in(record: DeploymentBody, *states: StepState) -> list[str]:
+def _hosts_in(record: DeploymentBody, *states: StepState) -> list[str]:
     """Return the hosts whose steps are in one of these states."""
     return [step["address_name"] for step in record["hosts"] if step["state"] in states]
 
@@ -130,14 +129,21 @@ def hosts_in(record: DeploymentBody, *states: StepState) -> list[str]:
 def outcome(record: DeploymentBody | None, output: dict[str, str]) -> dict[str, object]:
     """Return the keys of `cluster update --json` that describe the result."""
     if record is None:
-        return {"updated": [], "reverted": [], "failed": {}, "output": {}, "left": []}
+        return {
+            "updated": [],
+            "reverted": [],
+            "failed": {},
+            "output": {},
+            "left": [],
+            "deployment": None,
+        }
 
     return {
-        "updated": hosts_in(record, *_UPDATED),
-        "reverted": hosts_in(record, StepState.REVERTED),
+        "updated": _hosts_in(record, *_UPDATED),
+        "reverted": _hosts_in(record, StepState.REVERTED),
         "failed": {s["address_name"]: s["failure"] for s in record["hosts"] if s["failure"]},
         "output": output,
-        "left": hosts_in(record, StepState.PENDING, StepState.SKIPPED),
+        "left": _hosts_in(record, StepState.PENDING, StepState.SKIPPED),
         "deployment": record,
     }
 
@@ -148,8 +154,8 @@ def error_of(record: DeploymentBody) -> CommandError | None:
     text = record["summary"]
 
     if not state.has_ended:
-        text += ". --timeout has expired, but a reversal would not shorten that wait"
-        return CommandError(text, ATTACH_HINT)
+        text += ". --timeout has expired, but the update keeps waiting for a stop or an init job"
+        return CommandError(text, f"{ATTACH_HINT}, which also stops a running init job")
     if state is DeploymentState.REPLACED:
         return CommandError(text, "run 'supvisors cluster update' to follow that one")
 
@@ -159,9 +165,10 @@ def error_of(record: DeploymentBody) -> CommandError | None:
         text += f", but {all_hosts.names(failing)} did not work before and still does not"
         return CommandError(text, f"run 'supvisors why {failing[0]}'")
 
-    if left := hosts_in(record, StepState.PENDING):
-        text += f". It was not started on {all_hosts.names(left)}"
-    if state is DeploymentState.FAILED:
+    if left := _hosts_in(record, StepState.PENDING):
+        text += f". The release was not loaded on {all_hosts.names(left)}"
+    has_loaded = _hosts_in(record, StepState.REVERTED, StepState.IRREVERSIBLE)
+    if state is DeploymentState.FAILED or not has_loaded:
         hint = "fix the cause or restore the files, and run 'supvisors cluster update' again"
         return CommandError(text, hint)
     return CommandError(

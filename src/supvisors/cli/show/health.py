@@ -1,4 +1,4 @@
-"""Formats the health of a process together with its state, as in `RUNNING (waiting)`.
+"""Formats the health of a process with its state, and the standbys of an application.
 
 States are given by name, because `supvisors status` starts faster without `supvisors.domain.model`.
 """
@@ -13,10 +13,12 @@ from rich.text import Text
 from supvisors.cli.show.console import BAD, BUSY
 
 if TYPE_CHECKING:
-    from supvisors.api.results import CopyCountsBody
+    from supvisors.api.results import CopyCountsBody, StandbysBody
 
 #: The names of `model.FAILED_HEALTH`, the most serious first.
 FAILED_HEALTH_NAMES: Final = ("UNHEALTHY", "LATE")
+#: `status` names at most this many ready standbys, and as many other hosts.
+BRIEF_HOSTS_MAX: Final = 3
 
 
 def is_health_shown(statename: str, health: str) -> bool:
@@ -47,3 +49,18 @@ def copies_text(copies: CopyCountsBody | None) -> Text:
     if "expected" not in copies:
         return Text(str(running))
     return Text(f"{running}/{copies['expected']}", "" if running == copies["expected"] else BUSY)
+
+
+def ready_text(body: StandbysBody, hosts_max: int = BRIEF_HOSTS_MAX) -> str:
+    """Return the ready standbys, such as "beta, gamma", "12 hosts" or "none"."""
+    if body["ready_count"] > min(hosts_max, len(body["ready"])):
+        return f"{body['ready_count']} hosts"
+    return ", ".join(body["ready"]) or "none"
+
+
+def others_text(body: StandbysBody, hosts_max: int = BRIEF_HOSTS_MAX) -> str:
+    """Return why the other hosts are no standbys, such as "delta is drained", or ''."""
+    reasons = [f"{each['address']} {each['text']}" for each in body["others"][:hosts_max]]
+    if more := body["other_count"] - len(reasons):
+        reasons.append(f"{more} more")
+    return "; ".join(reasons)

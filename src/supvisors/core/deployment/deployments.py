@@ -18,10 +18,10 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.deployment import machine
-from supvisors.core.deployment.machine import Observation, Progress, action_for
+from supvisors.core.deployment.machine import DeploymentRecords, Observation, action_for
 from supvisors.core.deployment.observer import ProgramObserver
 from supvisors.core.deployment.standbys import Standbys
-from supvisors.core.deployment.submission import Relation, continued, groups_of, relation_to
+from supvisors.core.deployment.submission import continued, groups_of, relation_to
 from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.messages import CallResult, Request
 from supvisors.core.protocol.records import (
@@ -37,6 +37,7 @@ from supvisors.core.rulebook import RulesRestorer
 from supvisors.core.shared import Shared
 from supvisors.domain.deployments import (
     DeploymentState,
+    Relation,
     StepAction,
     StepCommand,
     StepReport,
@@ -148,11 +149,11 @@ class Deployments:
         if not hosts and self._table.get(("deployment", number, "")) is None:
             del self._index[int(number)]
 
-    def stored(self) -> tuple[Progress, ...]:
+    def stored(self) -> tuple[DeploymentRecords, ...]:
         """Return the committed records of the last few deployments, the oldest first."""
         return tuple(self._read(self._table.stored.get))
 
-    def take_changed(self) -> list[Progress]:
+    def take_changed(self) -> list[DeploymentRecords]:
         """Return the committed deployments whose own record has changed since the last call."""
         if not self._changed:
             return []
@@ -161,7 +162,7 @@ class Deployments:
         self._changed.clear()
         return changed
 
-    def _read(self, get: Callable[[Key], TableRecord | None]) -> list[Progress]:
+    def _read(self, get: Callable[[Key], TableRecord | None]) -> list[DeploymentRecords]:
         found = []
         for number in sorted(self._index):
             deployment = get(("deployment", str(number), ""))
@@ -171,7 +172,7 @@ class Deployments:
             hosts = sorted(self._index[number], key=self._position)
             steps = (get(("step", str(number), host)) for host in hosts)
             found.append(
-                Progress(deployment, {s.host: s for s in steps if isinstance(s, HostStep)})
+                DeploymentRecords(deployment, {s.host: s for s in steps if isinstance(s, HostStep)})
             )
         return found
 
@@ -205,7 +206,7 @@ class Deployments:
         if latest is not None and relation is Relation.ATTACHES:
             return [latest.deployment]
         if latest is not None and relation is Relation.CONFLICTS:
-            raise RequestRejectedError("FAILED", conflict_text(latest.deployment))
+            raise RequestRejectedError("FAILED", _conflict_text(latest.deployment))
 
         store_rules()
         replaced = latest.deployment if latest and relation is Relation.REPLACES else None
@@ -219,7 +220,8 @@ class Deployments:
         if replaced is not None:
             self._write([self._ended(replace(replaced, state=DeploymentState.REPLACED))])
 
-        for old in earlier[: 1 - KEPT_MAX]:
+        surplus_count = max(0, len(earlier) + 1 - KEPT_MAX)
+        for old in earlier[:surplus_count]:
             self._write(Deletion(step.key) for step in old.steps.values())
             self._write([Deletion(old.deployment.key)])
 
@@ -228,7 +230,7 @@ class Deployments:
         return [deployment]
 
     def _take_over_steps(
-        self, submitted: Iterable[HostStep], earlier: Iterable[Progress]
+        self, submitted: Iterable[HostStep], earlier: Iterable[DeploymentRecords]
     ) -> list[HostStep]:
         """Close the earlier steps of the submitted hosts, and return their new steps."""
         steps = {step.host: step for step in submitted}
@@ -330,7 +332,7 @@ class Deployments:
             for progress in deployments:
                 self._advance(progress, driving)
 
-    def _advance(self, progress: Progress, driving: _Driving) -> None:
+    def _advance(self, progress: DeploymentRecords, driving: _Driving) -> None:
         has_ended = progress.deployment.state.has_ended
         if has_ended and all(step.is_closed for step in progress.steps.values()):
             return
@@ -349,7 +351,7 @@ class Deployments:
         if _states(after) != _states(progress):
             driving.due_s = self._clock.now + POLL_PERIOD_S / 5
 
-    def _observe(self, progress: Progress, driving: _Driving) -> Observation:
+    def _observe(self, progress: DeploymentRecords, driving: _Driving) -> Observation:
         deployment = progress.deployment
         reports = {}
         away = {}
@@ -372,9 +374,10 @@ class Deployments:
             away,
             with_release=with_release,
             replicating={h for h, each in pending.items() if self._programs.would_start(each)},
-            unruled={host for host in pending if not self._has_rules(deployment, host)},
+            dependent=self._programs.dependent_hosts(pending),
+            lacking_rules={host for host in pending if not self._has_rules(deployment, host)},
             pending_start=self._programs.pending_start(deployment.groups),
-            silent_holder=self._programs.held_by(deployment.groups, silent),
+            unreachable_active_host=self._programs.held_by(deployment.groups, silent),
             down=self._programs.newly_down(deployment),
             unmet=self._programs.unmet(pending) if len(pending) == len(reports) else "",
             unchanged_s=self._clock.now - driving.changed_s,
@@ -421,7 +424,7 @@ class Deployments:
             if not isinstance(record, Deletion):
                 self.follow_table(record.key)
 
-    def _store(self, before: Progress, after: Progress) -> None:
+    def _store(self, before: DeploymentRecords, after: DeploymentRecords) -> None:
         """Write what has changed, in one batch with the rules that belong to the new state."""
         deployment = after.deployment
         if deployment.state is not before.deployment.state:
@@ -436,7 +439,7 @@ class Deployments:
         if self._driving is not None and (is_resumed or _states(after) != _states(before)):
             self._driving.changed_s = self._clock.now
 
-    def _enter_state(self, progress: Progress) -> Deployment:
+    def _enter_state(self, progress: DeploymentRecords) -> Deployment:
         deployment = progress.deployment
         self._outbox.note(
             f"update {deployment.state}",
@@ -454,7 +457,7 @@ class Deployments:
             self._mark_outdated_hosts(progress)
         return self._ended(deployment) if deployment.state.has_ended else deployment
 
-    def _mark_outdated_hosts(self, progress: Progress) -> None:
+    def _mark_outdated_hosts(self, progress: DeploymentRecords) -> None:
         """Record which hosts a successful deployment has left behind."""
         loaded = {}
         examined = []
@@ -472,7 +475,7 @@ class Deployments:
 
         self._standbys.record_deployment(progress.deployment.number, loaded, examined, interrupted)
 
-    def _mark_failed_releases(self, progress: Progress, seen: Observation) -> None:
+    def _mark_failed_releases(self, progress: DeploymentRecords, seen: Observation) -> None:
         """Record the hosts that cannot revert, because their supervisord has loaded the files."""
         for host in sorted(seen.with_release):
             if seen.reports[host].state is StepState.REVERTED:
@@ -514,7 +517,9 @@ class Deployments:
             driving.polls[step.host] = poll
         return poll
 
-    def _send_commands(self, progress: Progress, driving: _Driving, *, is_settled: bool) -> None:
+    def _send_commands(
+        self, progress: DeploymentRecords, driving: _Driving, *, is_settled: bool
+    ) -> None:
         """Send a command to the hosts that are busy, and to a few of the others."""
         deployment = progress.deployment
         if not self._table.is_committed(deployment.key):
@@ -602,7 +607,7 @@ class Deployments:
             poll.silent_s = self._clock.now
 
 
-def conflict_text(running: Deployment) -> str:
+def _conflict_text(running: Deployment) -> str:
     """Return the error message for a command whose files differ from those being deployed."""
     by = f" by {running.operator}" if running.operator else ""
     return (
@@ -618,7 +623,7 @@ def _numbered(step: HostStep, number: int) -> HostStep:
     return replace(step, number=number, state=StepState.UNCHANGED, is_closed=True)
 
 
-def _states(progress: Progress) -> list[object]:
+def _states(progress: DeploymentRecords) -> list[object]:
     """Return the states whose change counts as progress, and so restarts the timeout."""
     return [progress.deployment.state, *(step.state for step in progress.steps.values())]
 

@@ -25,7 +25,8 @@ from supvisors.domain.immutable import replace
 #: How long a program may be down after the last host. This exceeds the longest back-off.
 DOWN_TIMEOUT_S: Final = 35
 
-#: The states through which a host passes. The record of a step never goes back in this list.
+#: The states through which a host passes. The record of a step goes back in this list only if
+#: the host was skipped, or has refused to load.
 _FORWARD: Final = (
     StepState.PENDING,
     StepState.LOADING,
@@ -49,13 +50,15 @@ class Observation:
         reports: by host, the latest response to the action that its step implies now.
         away: by host, why it cannot take part, such as "it is down".
         replicating: the pending hosts on which a program that the release adds would start.
-        unruled: the hosts that do not use the release's rules yet.
+        dependent: the pending hosts that restart a program which needs one that another pending
+            host restarts.
+        lacking_rules: the hosts that do not use the release's rules yet.
         with_release: the hosts that report the end of a failed deployment, and still have the
             release's definitions loaded.
         pending_start: a phrase such as "shop:web to start" while the master has yet to start a
             program of the changed groups, otherwise ''.
-        silent_holder: a phrase such as "a response from beta, which has shop:web" while a program
-            of these groups stays on a host that is away but not lost, otherwise ''.
+        unreachable_active_host: a phrase such as "a response from beta, which has shop:web" while a
+            program of these groups stays on a host that is away but not lost, otherwise ''.
         down: describes a program of these groups that is down and was not before, or is ''.
         unmet: describes a working program that could not start again after a restart, or is ''.
         unchanged_s: for how long neither the deployment nor a step has changed its state.
@@ -64,17 +67,18 @@ class Observation:
     reports: Mapping[str, StepReport] = field(default_factory=dict)
     away: Mapping[str, str] = field(default_factory=dict)
     replicating: Set[str] = frozenset()
-    unruled: Set[str] = frozenset()
+    dependent: Set[str] = frozenset()
+    lacking_rules: Set[str] = frozenset()
     with_release: Set[str] = frozenset()
     pending_start: str = ""
-    silent_holder: str = ""
+    unreachable_active_host: str = ""
     down: str = ""
     unmet: str = ""
     unchanged_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class DeploymentRecords:
     """The records of one deployment. `steps` has them by host, in the order of the hosts."""
 
     deployment: Deployment
@@ -84,12 +88,14 @@ class Progress:
         """Return the steps that are in one of these states."""
         return [step for step in self.steps.values() if step.state in states]
 
-    def with_steps(self, changed: Iterable[HostStep]) -> Progress:
+    def with_steps(self, changed: Iterable[HostStep]) -> DeploymentRecords:
         """Return the records after some steps have changed."""
-        return Progress(self.deployment, {**self.steps, **{step.host: step for step in changed}})
+        return DeploymentRecords(
+            self.deployment, {**self.steps, **{step.host: step for step in changed}}
+        )
 
-    def with_deployment(self, deployment: Deployment) -> Progress:
-        return Progress(deployment, self.steps)
+    def with_deployment(self, deployment: Deployment) -> DeploymentRecords:
+        return DeploymentRecords(deployment, self.steps)
 
 
 def action_for(deployment: Deployment, step: HostStep) -> StepAction | None:
@@ -124,7 +130,7 @@ def _forward_action(state: DeploymentState, step: HostStep) -> StepAction | None
     return StepAction.LOAD
 
 
-def advance(progress: Progress, seen: Observation) -> Progress:
+def advance(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
     """Return the records of a deployment after the latest reports of its hosts."""
     state = progress.deployment.state
     if state is DeploymentState.REVERTING:
@@ -142,7 +148,7 @@ def advance(progress: Progress, seen: Observation) -> Progress:
     return _advance_rollout(progress, seen)
 
 
-def fail(progress: Progress, reason: str, *, host: str = "") -> Progress:
+def fail(progress: DeploymentRecords, reason: str, *, host: str = "") -> DeploymentRecords:
     """Return the records with which a deployment begins its reversal, or ends without one."""
     deployment = replace(
         progress.deployment, reason=reason, failed_on=host, waiting_for="", is_overdue=False
@@ -187,7 +193,7 @@ def _followed(step: HostStep, seen: Observation) -> HostStep:
     return replace(step, state=state, detail=report.waiting_for or seen.pending_start)
 
 
-def _advance_rollout(progress: Progress, seen: Observation) -> Progress:
+def _advance_rollout(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
     """Begin the next batch, once all hosts that have the release work."""
     begun = progress.in_state(*UNDER_TEST, *_HAS_PASSED)
     if unproven := [step for step in begun if not _is_passing(step, seen)]:
@@ -202,16 +208,16 @@ def _advance_rollout(progress: Progress, seen: Observation) -> Progress:
 
     # While the agent of the active host is down, its application does not fail over. The standbys
     # would pass without a test, although the release may have crashed on that host.
-    if seen.silent_holder:
-        return _wait(progress, seen.silent_holder, seen)
+    if seen.unreachable_active_host:
+        return _wait(progress, seen.unreachable_active_host, seen)
 
     if not pending:
         return _finish_rollout(progress, seen)
 
     if silent := [step.host for step in pending if step.host not in seen.reports]:
         return _wait(progress, f"a response from {silent[0]}", seen)
-    if unruled := [step.host for step in pending if step.host in seen.unruled]:
-        return _wait(progress, f"{unruled[0]} to use the new rules", seen)
+    if lacking_rules := [step.host for step in pending if step.host in seen.lacking_rules]:
+        return _wait(progress, f"{lacking_rules[0]} to use the new rules", seen)
     if seen.unmet and not begun:
         return fail(progress, seen.unmet)
 
@@ -235,15 +241,21 @@ def _is_idle(host: str, seen: Observation) -> bool:
 def _next_batch(pending: list[HostStep], at_a_time: int, seen: Observation) -> list[HostStep]:
     """Return the pending hosts that load the release next.
 
-    Init jobs come first, because later programs may run on other hosts. Broken hosts follow, so
-    that a failure costs no copy that works. The standbys are last, so that they can take over with
-    the previous release for as long as possible.
+    Init jobs come first, because later programs may run on other hosts. A store precedes its
+    clients, because a new worker that exits when the store restarts would fail its test. Broken
+    hosts precede the others, so that a failure costs no copy that works. The standbys are last, so
+    that they can take over with the previous release for as long as possible.
     """
 
     def rank(step: HostStep) -> tuple[bool, ...]:
         report = seen.reports[step.host]
-        is_idle = _is_idle(step.host, seen)
-        return not report.has_init_jobs, not report.failing, not report.restarts, is_idle
+        return (
+            not report.has_init_jobs,
+            not report.restarts,
+            step.host in seen.dependent,
+            not report.failing,
+            _is_idle(step.host, seen),
+        )
 
     first_rank = min(map(rank, pending))
     equals = [step for step in pending if rank(step) == first_rank]
@@ -258,7 +270,7 @@ def _next_batch(pending: list[HostStep], at_a_time: int, seen: Observation) -> l
     return equals[:at_a_time]
 
 
-def _finish_rollout(progress: Progress, seen: Observation) -> Progress:
+def _finish_rollout(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
     deployment = progress.deployment
 
     # Only now must everything run, because a new program may need one that a later host adds.
@@ -271,7 +283,7 @@ def _finish_rollout(progress: Progress, seen: Observation) -> Progress:
     return progress.with_deployment(replace(progress.deployment, state=DeploymentState.CONFIRMING))
 
 
-def _advance_confirmation(progress: Progress, seen: Observation) -> Progress:
+def _advance_confirmation(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
     """End the deployment once no host can revert by itself any more."""
     if unconfirmed := progress.in_state(*UNDER_TEST, StepState.PASSED):
         return _wait_for_hosts(progress, unconfirmed, seen)
@@ -283,17 +295,20 @@ def _advance_confirmation(progress: Progress, seen: Observation) -> Progress:
 
     # All of its hosts were lost.
     if not confirmed and (skipped := progress.in_state(StepState.SKIPPED)):
-        return fail(progress, skipped[0].detail, host=skipped[0].host)
+        reason = f"no updated host is left; {skipped[0].host} was skipped: {skipped[0].detail}"
+        return fail(progress, reason)
 
     reports = [seen.reports[step.host] for step in confirmed if step.host in seen.reports]
     tested = {name for report in reports for name in report.tested}
     untested = {name for report in reports for name in report.untested} - tested
+    unchecked = {name for report in reports for name in report.unchecked}
     still_failing = {name for report in reports for name in report.still_failing}
 
     deployment = replace(
         _not_waiting(progress).deployment,
         state=DeploymentState.SUCCEEDED,
         untested=tuple(sorted(untested)[:NAMES_STORED_MAX]),
+        unchecked=tuple(sorted(unchecked)[:NAMES_STORED_MAX]),
         still_failing=tuple(sorted(still_failing)[:NAMES_STORED_MAX]),
     )
     closed = (replace(step, is_closed=True) for step in confirmed)
@@ -307,15 +322,19 @@ def _is_late(deployment: Deployment, seen: Observation) -> bool:
     return seen.unchanged_s > deployment.timeout_s + deployment.healthy_time_s
 
 
-def _not_waiting(progress: Progress) -> Progress:
+def _timeout_text(waiting_for: str) -> str:
+    return f"the timeout expired while waiting for {waiting_for}"
+
+
+def _not_waiting(progress: DeploymentRecords) -> DeploymentRecords:
     return progress.with_deployment(replace(progress.deployment, waiting_for="", is_overdue=False))
 
 
-def _wait(progress: Progress, waiting_for: str, seen: Observation) -> Progress:
+def _wait(progress: DeploymentRecords, waiting_for: str, seen: Observation) -> DeploymentRecords:
     """Wait between two batches, or fail if that has taken too long."""
     deployment = progress.deployment
     if _is_late(deployment, seen):
-        return fail(progress, f"the timeout expired while waiting for {waiting_for}")
+        return fail(progress, _timeout_text(waiting_for))
 
     # The short pauses of a healthy rollout are not worth a write for each batch.
     if seen.unchanged_s < 1:
@@ -323,7 +342,9 @@ def _wait(progress: Progress, waiting_for: str, seen: Observation) -> Progress:
     return progress.with_deployment(replace(deployment, waiting_for=waiting_for))
 
 
-def _wait_for_hosts(progress: Progress, steps: list[HostStep], seen: Observation) -> Progress:
+def _wait_for_hosts(
+    progress: DeploymentRecords, steps: list[HostStep], seen: Observation
+) -> DeploymentRecords:
     """Wait until some hosts pass, or fail if that has taken too long."""
     deployment = progress.deployment
     if not _is_late(deployment, seen):
@@ -333,13 +354,14 @@ def _wait_for_hosts(progress: Progress, steps: list[HostStep], seen: Observation
     if _has_slow_host(steps, seen):
         return progress.with_deployment(replace(deployment, is_overdue=True))
 
+    # The slow part has just ended. The caller restarts the timeout when this flag is cleared.
     if deployment.is_overdue:
         return _not_waiting(progress)
 
     step = steps[0]
     report = seen.reports.get(step.host)
     waiting_for = (report and report.waiting_for) or seen.pending_start or "a response"
-    failure = f"the timeout expired while waiting for {waiting_for}"
+    failure = _timeout_text(waiting_for)
     failed = replace(step, state=StepState.FAILED, failure=failure, detail="")
     return fail(progress.with_steps([failed]), failure, host=step.host)
 
@@ -352,7 +374,7 @@ def _has_slow_host(steps: Iterable[HostStep], seen: Observation) -> bool:
 # --- the reversal ------------------------------------------------------------------------------
 
 
-def _advance_reversal(progress: Progress, seen: Observation) -> Progress:
+def _advance_reversal(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
     """Revert the hosts in turn, so that the other replicas keep serving."""
     deployment = progress.deployment
     open_steps = [step for step in progress.steps.values() if not step.is_closed]
@@ -390,7 +412,7 @@ def _followed_back(deployment: Deployment, step: HostStep, seen: Observation) ->
     # The other hosts must not keep the failed release because this one does not recover.
     waiting_for = report.waiting_for or seen.pending_start
     if _is_late(deployment, seen) and not report.is_slow:
-        detail = f"the timeout expired while waiting for {waiting_for or 'the host'}"
+        detail = _timeout_text(waiting_for or "the host")
         return replace(step, state=StepState.REVERTED, detail=detail)
     return replace(step, detail=waiting_for)
 
@@ -398,7 +420,7 @@ def _followed_back(deployment: Deployment, step: HostStep, seen: Observation) ->
 # --- after the end -----------------------------------------------------------------------------
 
 
-def _close_steps(progress: Progress, seen: Observation) -> Progress:
+def _close_steps(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
     """Close the steps of the hosts that know the result, and have nothing left of a failure."""
     has_succeeded = progress.deployment.state is DeploymentState.SUCCEEDED
     is_kept = progress.deployment.state is DeploymentState.FAILED

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from typing import Final
 
@@ -42,7 +43,8 @@ class ProgramObserver:
     def has_release(self, step: HostStep) -> bool:
         """Return whether a host has loaded one of the new definitions of its step."""
         loaded = self.loaded_digests(step.host)
-        return any(each.old != each.new == loaded.get(each.group, "") for each in step.changes)
+        changed = (each for each in step.changes if each.old != each.new)
+        return any(loaded.get(each.group, "") == each.new for each in changed)
 
     def would_start(self, report: StepReport) -> bool:
         """Return whether a program that a host adds starts there, wherever else it runs."""
@@ -51,6 +53,37 @@ class ProgramObserver:
             if not is_managed or not self._processes.program_rule(namespec).single:
                 return True
         return False
+
+    def dependent_hosts(self, reports: Mapping[str, StepReport]) -> set[str]:
+        """Return the hosts that restart a program which needs one that only other hosts restart.
+
+        Args:
+            reports: those of the hosts that have yet to load the release.
+        """
+        # The hosts that restart each program, each application and each step of a start sequence.
+        # A replicated program is left out: its copies restart in turn, so its clients keep running.
+        by_name: defaultdict[str, set[str]] = defaultdict(set)
+        by_step: defaultdict[str, defaultdict[int, set[str]]] = defaultdict(
+            lambda: defaultdict(set)
+        )
+        restarts = [(host, name) for host, each in reports.items() for name in each.restarts]
+        for host, namespec in restarts:
+            rule = self._processes.program_rule(namespec)
+            if rule.single:
+                group = namespec.partition(":")[0]
+                by_name[namespec].add(host)
+                by_name[group].add(host)
+                by_step[group][rule.start_sequence].add(host)
+
+        dependent = set()
+        for host, namespec in restarts:
+            rule = self._processes.program_rule(namespec)
+            group = namespec.partition(":")[0]
+            needed = [by_name[group + e if e.startswith(":") else e] for e in rule.requires]
+            needed += [h for step, h in by_step[group].items() if 0 < step < rule.start_sequence]
+            if any(other != host for hosts in needed for other in hosts):
+                dependent.add(host)
+        return dependent
 
     def pending_start(self, groups: Iterable[str]) -> str:
         """Return a phrase such as "shop:web to start" for a start that is due, or ''."""
@@ -116,7 +149,7 @@ class ProgramObserver:
             # An application does without a new optional program that fits nowhere yet.
             is_missed = slot.rule.required or slot.run is not None
             if is_missed and slot.namespec not in deployment.were_down:
-                return f"it has left {slot.namespec} down"
+                return f"{slot.namespec} is down after the update"
         return ""
 
     def unmet(self, reports: Mapping[str, StepReport]) -> str:
@@ -136,7 +169,9 @@ class ProgramObserver:
             keys = [each.slot.key for each in self._control_loop.of_program(name).values()]
             entries = {each.entry for key in keys for each in self._control_loop.slot(key).unmet}
             if missing := entries - started:
-                return f"{name} could not start again while {min(missing)} is down"
+                return (
+                    f"{name} was not restarted, because it requires {min(missing)}, which is down"
+                )
         return ""
 
     def _outcomes(self, groups: Iterable[str]) -> Iterator[SlotOutcome]:

@@ -99,12 +99,12 @@ class Standbys:
 
         for mark in self._all_marks():
             is_loaded = mark.address in by_group.get(mark.group, ())
-            is_settled = mark.reason is MarkReason.REVERTED and mark.address in reached
-            if is_loaded or is_settled:
+            is_retested = mark.reason is MarkReason.REVERTED and mark.address in reached
+            if is_loaded or is_retested:
                 self._write(mark, is_deleted=True)
 
     def record_failed_release(self, number: int, host: str, digests: Mapping[str, str]) -> None:
-        """Record the definitions that a deployment has reverted, or would have loaded, on a host.
+        """Record that a host has loaded the definitions of a deployment that was reverted.
 
         The host counts as outdated whenever it reports one of them, as after a reboot with the same
         files. A later successful deployment that changes or examines the host deletes the marks.
@@ -194,7 +194,8 @@ class Standbys:
         for host, digest in holders.items():
             mark = self._missed_mark(group, host, digest)
 
-            # It has the release. That includes a canary that was taken back.
+            # It has the release. That includes the old one, after an operator has tried another on
+            # alpha alone, and has then returned alpha to the old one.
             is_taken_back = mark is not None and not new_digests.isdisjoint(mark.replaced)
             if digest in new_digests or is_taken_back:
                 if mark is not None:
@@ -222,13 +223,15 @@ class Standbys:
         group = template.group
         holders = self._other_holders(group, changes)
 
-        # An operator has taken the group from one standby, and the other hosts keep it.
+        # An operator has taken the group from the standby gamma, and alpha and beta keep it.
         removers = [h for h, change in changes.items() if not self._is_catch_up(group, h, change)]
         if len(removers) <= sum(map(self._is_running, holders)):
             return
 
         # Or from all standbys. The host that runs the group must then still restart it.
-        is_kept = self._is_active(group) and not self._is_renamed(group, added)
+        # A job is idle most of the time, so it stays if the files of some host still have it.
+        is_job_kept = self._has_schedule(group) and any(host in reached for host in holders)
+        is_kept = (self._is_active(group) or is_job_kept) and not self._is_renamed(group, added)
         for host, digest in holders.items():
             mark = replace(template, address=host, digest=digest)
             if not is_kept:
@@ -259,6 +262,7 @@ class Standbys:
         return None
 
     def _is_catch_up(self, group: str, host: str, change: _Change) -> bool:
+        """Return whether a change only gives an outdated host what the others already have."""
         for mark in self._marks.stored(group, host):
             if not mark.names(change.old):
                 continue
@@ -276,6 +280,10 @@ class Standbys:
 
     def _is_active(self, group: str) -> bool:
         return any(process.awake for process in self._processes.members(group))
+
+    def _has_schedule(self, group: str) -> bool:
+        members = self._processes.members(group)
+        return any(self._processes.program_rule(each.namespec).schedule for each in members)
 
     def _is_renamed(self, group: str, added: Iterable[str]) -> bool:
         """Return whether a group that the deployment has added shares a program with a group."""

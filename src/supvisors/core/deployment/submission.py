@@ -3,28 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from enum import Enum, auto
 
-from supvisors.core.deployment.machine import Progress
+from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.protocol.records import DefinitionChange, HostStep
-from supvisors.domain.deployments import DeploymentState, StepState
+from supvisors.domain.deployments import DeploymentState, Relation, StepState
 from supvisors.domain.immutable import replace
 
 
-class Relation(Enum):
-    """How a new command relates to the latest deployment."""
-
-    #: That one has ended, or there is none.
-    FOLLOWS = auto()
-    #: It has the same files, so the command only shows its progress.
-    ATTACHES = auto()
-    #: It has other files, and has failed or is waiting. The command may be its repair.
-    REPLACES = auto()
-    #: It has other files, and is making progress.
-    CONFLICTS = auto()
-
-
-def relation_to(latest: Progress | None, submitted: Iterable[HostStep]) -> Relation:
+def relation_to(latest: DeploymentRecords | None, submitted: Iterable[HostStep]) -> Relation:
     """Return how a command relates to the latest deployment, given what its hosts have read."""
     if latest is None or latest.deployment.state.has_ended:
         return Relation.FOLLOWS
@@ -40,7 +26,7 @@ def relation_to(latest: Progress | None, submitted: Iterable[HostStep]) -> Relat
     return Relation.CONFLICTS
 
 
-def _is_part_of(progress: Progress, submitted: HostStep) -> bool:
+def _is_part_of(progress: DeploymentRecords, submitted: HostStep) -> bool:
     known = progress.steps.get(submitted.host)
     if known is None:
         return not submitted.changes

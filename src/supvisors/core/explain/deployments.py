@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from supvisors.core.deployment.machine import UNDER_TEST, Progress
+from supvisors.core.deployment.machine import UNDER_TEST, DeploymentRecords
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.outputs import LogValue
 from supvisors.core.protocol.records import Deployment
@@ -16,10 +16,13 @@ from supvisors.domain.notice import Notice
 RESULT_SHOWN_S: Final = 600
 #: A text names at most this many hosts or groups.
 _NAMES_MAX: Final = 5
-_CANCEL: Final = "revert it with 'supvisors cluster update --cancel'"
+_OVERDUE_HINT: Final = (
+    "let it continue, or revert it with 'supvisors cluster update --cancel', which also stops a "
+    "running init job"
+)
 
 
-def summary(progress: Progress) -> str:
+def summary(progress: DeploymentRecords) -> str:
     """Return one sentence about a deployment, without a full stop and in lower case.
 
     An example is "update 14 of shop failed on alpha (shop:web failed to start) and was reverted".
@@ -61,7 +64,7 @@ def _failure(deployment: Deployment) -> str:
     return f"failed{where} ({deployment.reason})"
 
 
-def _progress(progress: Progress) -> str:
+def _progress(progress: DeploymentRecords) -> str:
     passed = progress.in_state(StepState.PASSED, StepState.CONFIRMED)
     total = len(progress.steps) - len(progress.in_state(StepState.UNCHANGED))
     text = f"{len(passed)} of {total} {'host' if total == 1 else 'hosts'} updated"
@@ -73,19 +76,19 @@ def _progress(progress: Progress) -> str:
     return text
 
 
-def deployment_warnings(deployments: Sequence[Progress]) -> Iterator[Notice]:
+def deployment_warnings(deployments: Sequence[DeploymentRecords]) -> Iterator[Notice]:
     """Yield at most one warning for each deployment, for as long as it needs an operator."""
     yield from filter(None, map(warning_about, deployments))
 
 
-def warning_about(progress: Progress) -> Notice | None:
+def warning_about(progress: DeploymentRecords) -> Notice | None:
     """Return the warning about a deployment, which begins with its `summary`, or None."""
     deployment = progress.deployment
     item = str(deployment.number)
 
     if deployment.is_overdue:
         title = f"{summary(progress)}, although its timeout has expired"
-        return Notice("update_overdue", title, f"let it continue, or {_CANCEL}", item)
+        return Notice("update_overdue", title, _OVERDUE_HINT, item)
     if deployment.state is DeploymentState.REVERTING:
         return Notice("update_failed", summary(progress), item=item)
     if deployment.state in (DeploymentState.REVERTED, DeploymentState.FAILED):
@@ -93,7 +96,7 @@ def warning_about(progress: Progress) -> Notice | None:
     return None
 
 
-def _failure_warning(progress: Progress) -> Notice | None:
+def _failure_warning(progress: DeploymentRecords) -> Notice | None:
     hosts = [step.host for step in progress.steps.values() if not step.is_closed]
     if not hosts:
         return None
@@ -105,7 +108,7 @@ def _failure_warning(progress: Progress) -> Notice | None:
     return Notice("update_failed", title, hint, str(progress.deployment.number))
 
 
-def current(deployments: Sequence[Progress], now_s: float) -> Iterator[Progress]:
+def current(deployments: Sequence[DeploymentRecords], now_s: float) -> Iterator[DeploymentRecords]:
     """Yield the deployments that the status shows, given the POSIX time."""
     for progress in deployments:
         deployment = progress.deployment
@@ -114,7 +117,7 @@ def current(deployments: Sequence[Progress], now_s: float) -> Iterator[Progress]
             yield progress
 
 
-def log_milestones(outbox: Outbox, progress: Progress) -> None:
+def log_milestones(outbox: Outbox, progress: DeploymentRecords) -> None:
     """Pass the beginning of a deployment on to the history, and its result if it has one.
 
     Every director does so, also for the records that it loads at its start or receives after an

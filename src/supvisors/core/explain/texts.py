@@ -837,7 +837,8 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
     if found is Obstacle.DRAINED:
         return "is drained"
     if host not in slot.candidates:
-        return "does not have the program"
+        is_left_over = host in slot.outdated_hosts
+        return "has an outdated definition of it" if is_left_over else "does not have the program"
     if found is Obstacle.PARTNER:
         partner = slot.partner_on(cluster.node(host))
         return f"is the machine of {partner}, from which it must stay apart"

@@ -670,6 +670,7 @@ class Deployment:
         reason, failed_on: why it has failed, and on which host. That is '' if no host is at fault.
         is_cancelled: an operator has asked for its reversal.
         untested: after a success, the changed programs that have run on no host.
+        unchecked: after a success, the programs with a check that could not be attempted.
         still_failing: after a success, the optional programs that worked neither before nor after.
     """
 
@@ -694,6 +695,7 @@ class Deployment:
     failed_on: NameOrEmpty = ""
     is_cancelled: bool = False
     untested: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
     still_failing: tuple[str, ...] = ()
 
     @property

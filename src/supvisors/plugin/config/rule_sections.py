@@ -11,9 +11,9 @@ import ipaddress
 import itertools
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
@@ -35,10 +35,14 @@ from supvisors.files.reading import opened
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.config.start_mode import set_start_modes
 
+if TYPE_CHECKING:
+    from supvisors.plugin.config.config_hook import ExpandedOptions
+
 ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
 #: This limits the size of a message to the agent.
 UNREAD_OPTIONS_MAX: Final = 1000
 _EXPANSION: Final = re.compile(r"%\((\w+)\)[^a-zA-Z]*[a-zA-Z]")
+_COMMAND_NAME: Final = re.compile(r"""(?<!\S)exec=["']?([^\s"']+)""")
 _HEADER_OR_OPTION: Final = re.compile(r"\s*(?:\[([^]]+)\]|([\w.-]+)\s*[=:])")
 
 
@@ -50,6 +54,14 @@ def sections_of(group_config: ProcessGroupConfig | None) -> tuple[Section, ...]:
 def checks_of(config: ProcessConfig) -> LoadedChecks:
     """Return the health checks in the section that defines a process."""
     return getattr(config, "supvisors_loaded_checks", NO_LOADED_CHECKS)
+
+
+def check_commands_of(config: ProcessConfig) -> dict[str, ExpandedOptions]:
+    """Return the `[supvisors_check:NAME]` sections that the checks of a process name, by NAME.
+
+    They are those that were read together with the process, so they belong to its release.
+    """
+    return getattr(config, "supvisors_check_commands", {})
 
 
 def loaded_rules_of(config: ProcessConfig) -> LoadedRules | None:
@@ -64,8 +76,15 @@ def check_sections_of(group_config: ProcessGroupConfig) -> tuple[Section, ...]:
 
 
 def rule_values(group_config: ProcessGroupConfig) -> dict[tuple[str, str], str]:
-    """Return the values of all rule options of a group, which Supervisor does not compare."""
-    return written_values((*sections_of(group_config), *check_sections_of(group_config)))
+    """Return the values of all rule options of a group, which Supervisor does not compare.
+
+    They include the options of the `[supvisors_check:NAME]` sections that its checks name.
+    """
+    values = written_values((*sections_of(group_config), *check_sections_of(group_config)))
+    for config in group_config.process_configs:
+        for name, section in check_commands_of(config).items():
+            values |= {(f"exec={name}", option): text for option, text in section.options.items()}
+    return values
 
 
 def attach_sections(
@@ -84,8 +103,10 @@ def attach_sections(
     """
     reader = _SectionReader(options, parser)
     headers = {each.replace(" ", ""): each for each in parser.sections()}
+    with_processes: set[str] = set()
     for group in groups:
         members = dict.fromkeys(each.supvisors_section for each in group.process_configs)
+        with_processes.update(members)
         own = headers.get(f"group:{group.name}") or next(iter(members), "")
         set_start_modes(parser, group, own)
         is_lone_job = own.startswith("program:") and parser.has_option(own, "schedule")
@@ -93,6 +114,7 @@ def attach_sections(
         checks = {each: reader.read_checks(each, group.name, has_failover) for each in members}
         for config in group.process_configs:
             config.supvisors_loaded_checks = checks[config.supvisors_section]
+            config.supvisors_check_commands = _named_commands(options, checks_of(config))
         if not has_failover:
             continue
 
@@ -109,7 +131,13 @@ def attach_sections(
         group.supvisors_sections = first, *(each for each in others if each.options)
         _attach_loaded_rules(group)
 
-    return list(itertools.islice(reader.unread_options(), UNREAD_OPTIONS_MAX))
+    return list(itertools.islice(reader.unread_options(with_processes), UNREAD_OPTIONS_MAX))
+
+
+def _named_commands(options: ServerOptions, checks: LoadedChecks) -> dict[str, ExpandedOptions]:
+    names = _COMMAND_NAME.findall(" ".join(checks.values.values()))
+    sections = options.supvisors_checks
+    return {name: sections[name] for name in names if name in sections}
 
 
 def _attach_loaded_rules(group: ProcessGroupConfig) -> None:
@@ -168,10 +196,15 @@ class _SectionReader:
         process, is_pattern = _process_of(_expand(template, known))
         return section._replace(process=process, is_pattern=is_pattern)
 
-    def unread_options(self) -> Iterator[UnreadOption]:
-        """Yield the options that `read` has not returned, if their names resemble rule options."""
+    def unread_options(self, with_processes: Collection[str]) -> Iterator[UnreadOption]:
+        """Yield the options that `read` has not returned, if their names resemble rule options.
+
+        Args:
+            with_processes: the headers of the sections that define a process. A program that is
+                switched off with `numprocs = 0` may keep its options.
+        """
         for header in self._parser.sections():
-            if not header.startswith(("group:", "program:", "fcgi-program:", "eventlistener:")):
+            if not header.startswith("group:") and header not in with_processes:
                 continue
             for name, value in self._parser.items(header):
                 is_check = name in CHECK_OPTIONS and not header.startswith("group:")

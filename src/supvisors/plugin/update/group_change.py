@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from supervisor import events
-from supervisor.options import ProcessGroupConfig
+from supervisor.options import ProcessConfig, ProcessGroupConfig
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_REVERSAL, BY_UPDATE, Phase, StartMode
 from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE
-from supvisors.plugin.config.rule_sections import checks_of, sections_of
+from supvisors.plugin.config.rule_sections import check_commands_of, checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
@@ -87,7 +87,7 @@ class GroupChange:
             hooks
             for hooks in members
             if hooks not in outdated
-            and checks_of(hooks.process.config).values != checks_of(self.configs[hooks.name]).values
+            and _check_values(hooks.process.config) != _check_values(self.configs[hooks.name])
         ]
 
     # --- the preview -----------------------------------------------------------------------
@@ -185,16 +185,23 @@ class GroupChange:
         before = set(hooks_in(self.group))
         restarted = {hooks.namespec for hooks in self.restarted}
         has_jobs = bool(self.jobs)
+        returning = self.added if is_reversal else []
         if self.new is not None:
             self._create_logs(self.new)
-        returning = self.added if is_reversal else []
+
         # An old migration typically fails on a newer schema, and would block the old release.
-        for namespec in () if is_reversal else restarted:
-            self._tracker.outdate_completion(namespec)
+        if not is_reversal:
+            for namespec in restarted:
+                self._tracker.outdate_completion(namespec)
+
+        for config in self.configs.values():
+            self._supervisord.options.supvisors_checks |= check_commands_of(config)
+
         if self._is_in_place:
             self._replace_processes()
         else:
             self._replace_group()
+
         for name in (hooks.namespec for hooks in self.outdated if hooks.name in self.configs):
             # `autostart` must neither undo a stop nor overtake an init job.
             follows_job = has_jobs and self._tracker.instruction(name).is_sequenced
@@ -203,6 +210,7 @@ class GroupChange:
             )
         for name in returning:
             self._tracker.programs.add(name).is_autostart_over = name not in interrupted
+
         group = self._supervisord.process_groups.get(self.name)
         loaded = [hooks for hooks in hooks_in(group) if hooks not in before]
         for hooks in loaded:
@@ -249,3 +257,9 @@ class GroupChange:
         if is_due and not is_managed and not config.autostart and not is_job(config):
             with hooks.causes.attributed_to(BY_UPDATE):
                 hooks.process.spawn()
+
+
+def _check_values(config: ProcessConfig) -> tuple[dict[str, str], dict[str, dict[str, str]]]:
+    """Return the checks of a process and their commands, without their locations."""
+    commands = {name: section.options for name, section in check_commands_of(config).items()}
+    return checks_of(config).values, commands

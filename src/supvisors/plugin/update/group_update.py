@@ -21,7 +21,6 @@ from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.domain.deployments import StepAction, StepCommand, StepReport, StepState
 from supvisors.domain.runs import BY_UPDATE, Phase, UpdateStage
-from supvisors.plugin.config.definitions import digest_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
@@ -34,6 +33,7 @@ from supvisors.plugin.update.reading import (
     preview,
     read_files,
     report_loaded_sections,
+    reported_digest,
 )
 from supvisors.plugin.update.trial import Trial, condition
 
@@ -117,6 +117,7 @@ class GroupUpdate:
         self._supervisord = supervisord
         self._soon = soon
 
+        # Deployment 0 is a placeholder, which has ended.
         self._step = _Step(StepCommand(0, StepAction.KEEP), Trial(runs.tracker), _Stage.KEPT)
         self._earlier: deque[int] = deque(maxlen=_EARLIER_MAX)
         self._loading: Loading | None = None
@@ -124,13 +125,13 @@ class GroupUpdate:
 
     # --- requests --------------------------------------------------------------------------
 
-    def reread(self) -> dict[str, Any]:
+    def reread(self, *, is_preview: bool = False) -> dict[str, Any]:
         """Reread the configuration, and return what a deployment would change; see `preview`.
 
         Raises:
             RPCError: the configuration is invalid, or supervisord is shutting down.
         """
-        return preview(read_files(self._supervisord, self._runs), self._runs)
+        return preview(read_files(self._supervisord, self._runs, is_preview=is_preview), self._runs)
 
     def failure_output(self) -> str:
         """Return the end of the output of the program that has failed the last deployment."""
@@ -160,7 +161,7 @@ class GroupUpdate:
         elif step.stage is _Stage.PREPARED and self._may_load(command.action):
             self._load()
 
-        loaded = tuple(digest_of(self._loaded_config(name)) for name in command.groups)
+        loaded = tuple(reported_digest(self._loaded_config(name)) for name in command.groups)
         step.is_settled |= command.settled == loaded and not self._waiting
         self._conclude()
         return self._report()
@@ -245,7 +246,9 @@ class GroupUpdate:
             if name in touched or old is not self._loaded_config(name)
         ]
         if changes:
-            self._guard.log("warn", f"reverting the update: {step.failure or 'by the master'}")
+            self._guard.log(
+                "warn", f"reverting the update: {step.failure or 'the master has requested it'}"
+            )
 
         step.stage = _Stage.REVERTING
         self._begin_loading(changes, [])
@@ -319,10 +322,11 @@ class GroupUpdate:
         if step.stage is _Stage.TRIAL:
             return replace(self._trial_report(), failure=step.failure)
         if step.stage is _Stage.CONFIRMED:
-            return self._results(StepState.CONFIRMED)
+            return step.trial.results(StepState.CONFIRMED)
         if step.stage is _Stage.REVERTING:
             return replace(self._trial_report(), state=StepState.REVERTING, failure=step.failure)
 
+        # After a success, the master ignores the state of a host that keeps what it has loaded.
         return StepReport(
             StepState.REVERTED if step.stage is _Stage.REVERTED else StepState.FAILED,
             failure=step.failure,
@@ -367,11 +371,7 @@ class GroupUpdate:
         if step.stage is _Stage.TRIAL and (recent := step.trial.working_for_less(healthy_time_s)):
             groups = ", ".join(sorted({hooks.group for hooks in recent})[:3])
             return StepReport(StepState.TESTING, f"{groups} to stay up for {healthy_time_s} s")
-        return self._results(StepState.PASSED)
-
-    def _results(self, state: StepState) -> StepReport:
-        tested, untested, still_failing = self._step.trial.results()
-        return StepReport(state, tested=tested, untested=untested, still_failing=still_failing)
+        return step.trial.results(StepState.PASSED)
 
     def _report_stages(self) -> None:
         """Pass on to the master what the deployment is doing to each program."""

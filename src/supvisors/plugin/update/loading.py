@@ -89,7 +89,8 @@ class Loading:
             if not change.order or change.order >= max(orders, default=()):
                 self._interrupted.update(change.stop_next(is_reversal=self._is_reversal))
 
-            # An application that stops earlier also starts later.
+            # An application that stops earlier also starts later. The first number of an order is
+            # the application's stop sequence.
             is_early = any(other[:1] < change.order[:1] for other in orders)
             if not change.alive and not is_early:
                 batch.remove(change)

@@ -15,7 +15,7 @@ from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.plugin.config.definitions import DIGEST_LENGTH, digest_of, is_same
-from supvisors.plugin.config.rule_sections import check_sections_of, sections_of
+from supvisors.plugin.config.rule_sections import check_commands_of, check_sections_of, sections_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
@@ -49,15 +49,26 @@ class Reading:
     facts: dict[str, Any]
 
 
-def read_files(supervisord: Supervisor, runs: RunControl) -> Reading:
+def read_files(supervisord: Supervisor, runs: RunControl, *, is_preview: bool = False) -> Reading:
     """Reread the configuration, as `supervisorctl reread` does.
+
+    Args:
+        is_preview: all commands of `[supvisors_check:x]` stay as they are. Otherwise only those
+            stay that a loaded program names, because they change when its group is loaded.
 
     Raises:
         RPCError: it is invalid, or supervisord is shutting down.
     """
     options = supervisord.options
     known_unread = {(each[0], each[3]) for each in options.supvisors_unread_options}
-    _reload_config(supervisord)
+    commands = options.supvisors_checks
+    try:
+        _reload_config(supervisord)
+        if not is_preview:
+            in_use = _commands_in_use(supervisord) & commands.keys()
+            commands = options.supvisors_checks | {name: commands[name] for name in in_use}
+    finally:
+        options.supvisors_checks = commands
 
     configs = {each.name: each for each in options.process_group_configs}
     loaded = {name: group.config for name, group in supervisord.process_groups.items()}
@@ -89,6 +100,13 @@ def read_files(supervisord: Supervisor, runs: RunControl) -> Reading:
     digests = sorted((name, digest_of(group)) for name, group in configs.items())
     digest = hashlib.sha256(ascii(digests).encode()).hexdigest()[:DIGEST_LENGTH]
     return Reading(configs, [each for each in found if not each.has_agent], digest, facts)
+
+
+def _commands_in_use(supervisord: Supervisor) -> set[str]:
+    """Return the NAME of each `[supvisors_check:NAME]` that a loaded program's section names."""
+    groups = supervisord.process_groups.values()
+    configs = (config for group in groups for config in group.config.process_configs)
+    return {name for config in configs for name in check_commands_of(config)}
 
 
 def _reload_config(supervisord: Supervisor) -> None:
@@ -128,10 +146,20 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
         "new": [name for each in changes for name in each.added],
         "rechecks": namespecs(hooks for each in changes for hooks in each.rechecked),
         "failing": namespecs(hooks for hooks in members if _has_failed(hooks, runs)),
-        "definitions": {each.name: [digest_of(each.old), digest_of(each.new)] for each in changes},
+        "definitions": {
+            each.name: [reported_digest(each.old), reported_digest(each.new)] for each in changes
+        },
         "digest": reading.digest,
         **reading.facts,
     }
+
+
+def reported_digest(group: ProcessGroupConfig | None) -> str:
+    """Return a group's digest as the master sees it, which is in the reports of its processes.
+
+    A group with `numprocs = 0` has none, and looks like one that is absent.
+    """
+    return digest_of(group) if group is not None and group.process_configs else ""
 
 
 def _has_failed(hooks: ProcessHooks, runs: RunControl) -> bool:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from supervisor.states import ProcessStates
 
+from supvisors.domain.deployments import StepReport, StepState
 from supvisors.domain.runs import HealthState, Phase, ProgramKind
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks
@@ -46,6 +47,10 @@ def condition(tracker: RunTracker, hooks: ProcessHooks) -> Condition:
     if run is None or instruction.is_scheduled:
         return Condition()
 
+    # After a failover, the old host still has the last run that failed there.
+    if instruction.assigned_to and not tracker.is_active(name):
+        return Condition()
+
     if run.health in (HealthState.LATE, HealthState.UNHEALTHY):
         return Condition(failed=f"{name} is {run.health.name}: {run.health_reason}")
 
@@ -81,15 +86,17 @@ class _Subject:
 
     Attributes:
         crashes: those that preceded the trial.
-        is_running_on: only its checks have changed, so it is judged by their results alone.
+        has_only_new_checks: only its checks have changed, so it is judged by their results alone.
         working_since_s: when it first worked, on the monotonic clock.
-        has_passed: each of its checks has passed.
+        has_passed: each of its checks has passed, or could not be attempted.
+        has_skipped_check: the latter applies to one.
     """
 
     crashes: int = 0
-    is_running_on: bool = False
+    has_only_new_checks: bool = False
     working_since_s: float | None = None
     has_passed: bool = False
+    has_skipped_check: bool = False
 
 
 class Trial:
@@ -116,7 +123,8 @@ class Trial:
         self._were_failing = frozenset(were_failing)
 
         self._subjects: dict[ProcessHooks, _Subject] = {}
-        self._excused: list[ProcessHooks] = []
+        #: The processes whose failure is no deterioration, with the time at which each was loaded.
+        self._excused: dict[ProcessHooks, float] = {}
         #: The processes whose checks are on test, so that their failure restarts nothing.
         self._on_test: set[ProcessHooks] = set()
         #: By namespec, for how long a working process had run when the update stopped it.
@@ -147,12 +155,12 @@ class Trial:
         for hooks in rechecked:
             self._on_test.add(hooks)
             self._tracker.health.begin_test(hooks.namespec)
-            self._judge(hooks, _Subject(is_running_on=True))
+            self._judge(hooks, _Subject(has_only_new_checks=True))
 
     def _judge(self, hooks: ProcessHooks, subject: _Subject) -> None:
         name = hooks.namespec
         if name in self._were_failing and not self._tracker.instruction(name).is_required:
-            self._excused.append(hooks)
+            self._excused[hooks] = self._tracker.now_s()
         else:
             self._subjects[hooks] = subject
 
@@ -174,7 +182,7 @@ class Trial:
             return set()
 
         self._subjects = {each: s for each, s in self._subjects.items() if each not in gone}
-        self._excused = [each for each in self._excused if each not in gone]
+        self._excused = {each: s for each, s in self._excused.items() if each not in gone}
         self._unchanged = [each for each in self._unchanged if each not in gone]
 
         groups = {each.group for each in gone}
@@ -195,13 +203,17 @@ class Trial:
                 self._failure_output = self._output(hooks)
                 return
 
-            if condition(self._tracker, hooks).is_working:
-                subject.working_since_s = subject.working_since_s or self._tracker.now_s()
-                subject.has_passed |= not self._tracker.health.evidence(hooks.namespec).pending
+            if subject.has_passed or not condition(self._tracker, hooks).is_working:
+                continue
+
+            evidence = self._tracker.health.evidence(hooks.namespec)
+            subject.working_since_s = subject.working_since_s or self._tracker.now_s()
+            subject.has_passed = not evidence.pending
+            subject.has_skipped_check = evidence.has_skipped
 
     def _failure_of(self, hooks: ProcessHooks, subject: _Subject) -> str:
         name = hooks.namespec
-        if subject.is_running_on:
+        if subject.has_only_new_checks:
             return self._tracker.health.evidence(name).failure
 
         if hooks.health.crashes > subject.crashes:
@@ -256,8 +268,11 @@ class Trial:
     def working_for_less(self, time_s: float) -> list[ProcessHooks]:
         """Return the processes that have begun to work less than this many seconds ago."""
         now_s = self._tracker.now_s()
+        since_s = {hooks: each.working_since_s or now_s for hooks, each in self._subjects.items()}
+
+        # An excused process may never work, so its time counts from its loading.
         recent = []
-        for hooks, subject in self._subjects.items():
+        for hooks, began_s in (since_s | self._excused).items():
             run = self._tracker.run(hooks.namespec)
             if run is None or self._tracker.instruction(hooks.namespec).is_scheduled:
                 continue
@@ -265,7 +280,7 @@ class Trial:
             # One that has completed or was stopped has no more to show.
             if not self._tracker.is_active(hooks.namespec) and run.phase is not Phase.RESTART_DUE:
                 continue
-            if now_s < (subject.working_since_s or now_s) + time_s:
+            if now_s < began_s + time_s:
                 recent.append(hooks)
         return recent
 
@@ -276,8 +291,8 @@ class Trial:
 
     # --- results ---------------------------------------------------------------------------
 
-    def results(self) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
-        """Return the fields `tested`, `untested` and `still_failing` of a `StepReport`."""
+    def results(self, state: StepState) -> StepReport:
+        """Return the report of a host that has passed, with what was and was not tested."""
         tested = []
         untested = []
         for hooks, subject in self._subjects.items():
@@ -288,12 +303,22 @@ class Trial:
             else:
                 untested.append(hooks.namespec)
 
+        unchecked = [h.namespec for h, each in self._subjects.items() if each.has_skipped_check]
         still_failing = []
         for hooks in self._excused:
             now = condition(self._tracker, hooks)
             if now.failed or now.is_recovering:
                 still_failing.append(hooks.namespec)
-        return tuple(tested), tuple(untested), tuple(still_failing)
+            elif now.starting:
+                unchecked.append(hooks.namespec)
+
+        return StepReport(
+            state,
+            tested=tuple(tested),
+            untested=tuple(untested),
+            unchecked=tuple(unchecked),
+            still_failing=tuple(still_failing),
+        )
 
     def last_output(self) -> str:
         """Return the end of the output of the process that has failed, or that is not ready."""

@@ -38,10 +38,12 @@ class CheckEvidence(NamedTuple):
     Attributes:
         pending: what to wait for, such as "shop:web to pass its liveness check".
         failure: why a check has failed. `pending` is then ''.
+        has_skipped: a check could not be attempted, so it has neither passed nor failed.
     """
 
     pending: str = ""
     failure: str = ""
+    has_skipped: bool = False
 
 
 class HealthTracker:
@@ -182,11 +184,14 @@ class HealthTracker:
             program.test_failure = ""
             self._restart_checks(program)
 
-    def record_evidence(self, namespec: str, execution: ExecutionId, awaited: str) -> None:
+    def record_evidence(
+        self, namespec: str, execution: ExecutionId, awaited: str, *, has_skipped: bool = False
+    ) -> None:
         """Record which check a process has yet to pass, such as `liveness`, or with '' none."""
         program = self._programs.get(namespec)
         if program.awaited_check and _checked_run(program, execution) is not None:
             program.awaited_check = awaited
+            program.has_skipped_check = has_skipped
 
     def evidence(self, namespec: str) -> CheckEvidence:
         """Return whether every check has passed since the spawn, or since `begin_test`.
@@ -209,7 +214,7 @@ class HealthTracker:
             return CheckEvidence(pending=f"{namespec} to pass its readiness check")
         if program.awaited_check:
             return CheckEvidence(pending=f"{namespec} to pass its {program.awaited_check} check")
-        return CheckEvidence()
+        return CheckEvidence(has_skipped=program.has_skipped_check)
 
     # --- restarts --------------------------------------------------------------------------
 

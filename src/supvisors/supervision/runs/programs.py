@@ -54,6 +54,7 @@ class Program:
         health_restarts_s: when it was recently restarted as UNHEALTHY.
         is_health_restarting: its unhealthy process is being stopped, and will be spawned again.
         awaited_check: a check that its current process has yet to pass for the first time, or ''.
+        has_skipped_check: one that was awaited could not be attempted.
         is_on_test: its checks have changed while it kept running, and are not confirmed yet.
         test_failure: why the checks on test have failed, or ''.
     """
@@ -77,6 +78,7 @@ class Program:
     health_restarts_s: tuple[float, ...] = ()
     is_health_restarting: bool = False
     awaited_check: str = ANY_CHECK
+    has_skipped_check: bool = False
     is_on_test: bool = False
     test_failure: str = ""
 

@@ -7,10 +7,16 @@ from typing import Any
 
 import pytest
 
-from supvisors.core.deployment.machine import Observation, Progress, action_for, advance
-from supvisors.core.deployment.submission import Relation, continued, relation_to
+from supvisors.core.deployment.machine import DeploymentRecords, Observation, action_for, advance
+from supvisors.core.deployment.submission import continued, relation_to
 from supvisors.core.protocol.records import DefinitionChange, Deployment, HostStep
-from supvisors.domain.deployments import DeploymentState, StepAction, StepReport, StepState
+from supvisors.domain.deployments import (
+    DeploymentState,
+    Relation,
+    StepAction,
+    StepReport,
+    StepState,
+)
 
 S = StepState
 D = DeploymentState
@@ -23,12 +29,12 @@ CRASHED = StepReport(S.REVERTING, failure="shop:web crashed")
 LATE_S = 1000.0
 
 
-def deployment(states: dict[str, StepState], **fields: Any) -> Progress:
+def deployment(states: dict[str, StepState], **fields: Any) -> DeploymentRecords:
     steps = {host: HostStep(1, host, "f", CHANGES, state=each) for host, each in states.items()}
-    return Progress(Deployment(1, 1, ("shop",), **fields), steps)
+    return DeploymentRecords(Deployment(1, 1, ("shop",), **fields), steps)
 
 
-def states_of(progress: Progress) -> dict[str, StepState]:
+def states_of(progress: DeploymentRecords) -> dict[str, StepState]:
     return {host: step.state for host, step in progress.steps.items()}
 
 
@@ -65,6 +71,11 @@ def test_init_jobs_and_broken_hosts_come_first_and_the_standbys_last_and_togethe
     ]
 
 
+def test_the_host_of_a_store_comes_before_that_of_its_client() -> None:
+    reports = {"client": SERVING, "standby": IDLE, "store": SERVING}
+    assert batches(reports, dependent={"client"}) == [["store"], ["client"], ["standby"]]
+
+
 def test_hosts_that_start_a_new_replica_are_no_standbys() -> None:
     reports = dict.fromkeys("abc", IDLE)
     assert batches(reports, 2, replicating=set("abc")) == [["a", "b"], ["c"]]
@@ -77,7 +88,7 @@ def test_hosts_that_start_a_new_replica_are_no_standbys() -> None:
         Observation({"b": IDLE}),
         Observation({"a": PASSED}),
         Observation({"a": PASSED, "b": IDLE}, pending_start="shop:web to start"),
-        Observation({"a": PASSED, "b": IDLE}, unruled={"b"}),
+        Observation({"a": PASSED, "b": IDLE}, lacking_rules={"b"}),
     ],
     ids=["tested again", "silent", "next is silent", "start pending", "old rules"],
 )
