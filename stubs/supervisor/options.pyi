@@ -9,7 +9,7 @@ from supervisor.process import ProcessGroupBase, Subprocess
 
 from supvisors.domain.runs import LoadedRules, StartMode
 from supvisors.domain.sections import LoadedChecks, Section, UnreadOption
-from supvisors.plugin.config.config_hook import ExpandedOptions
+from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.supervision.dispatcher import SocketMap
 
 VERSION: str
@@ -65,6 +65,7 @@ class ProcessConfig:
     supvisors_start_mode: StartMode
     supvisors_loaded_rules: LoadedRules
     supvisors_loaded_checks: LoadedChecks
+    supvisors_check_commands: dict[str, ExpandedOptions]
     def __init__(self, options: ServerOptions, **params: object) -> None: ...
     def make_process(self, group: ProcessGroupBase | None = None) -> Subprocess: ...
 

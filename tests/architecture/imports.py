@@ -166,7 +166,8 @@ ALLOWED = {
     ),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
-        "client config plugin.config.config_hook plugin.config.program_kind plugin.rpc "
+        "client config plugin.config.config_hook plugin.config.expanded_options "
+        "plugin.config.program_kind plugin.rpc "
         "keys domain publisher rules files text supervision storage daemon utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),

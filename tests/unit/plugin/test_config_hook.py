@@ -25,7 +25,6 @@ from supvisors.plugin.config import config_hook
 from supvisors.plugin.config.config_hook import (
     PATHS,
     PROGRAM_SECTION,
-    ExpandedOptions,
     add_agent_program,
     collect,
     has_http_server,
@@ -33,6 +32,7 @@ from supvisors.plugin.config.config_hook import (
     loads_plugin,
     user_problem,
 )
+from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.guard import Guard
 
 SUPERVISORD = """

@@ -7,7 +7,7 @@ from typing import Any
 
 from supervisor.options import ServerOptions
 
-from supvisors.plugin.config.config_hook import ExpandedOptions
+from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.config.own_instance import own_instance
 
 

@@ -36,7 +36,6 @@ from supvisors.plugin.config.config_hook import (
     HTTP_SECTION,
     PROGRAM_SECTION,
     ConfigFactory,
-    ExpandedOptions,
     collect,
     collect_checks,
     collect_http_options,
@@ -44,6 +43,7 @@ from supvisors.plugin.config.config_hook import (
     temporary_directory,
     working_directory,
 )
+from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.supervision import pid_table_files
 from supvisors.supervision.instance import Instance, configured
 from supvisors.text.expansion import expand, strict_expansion

@@ -20,7 +20,6 @@ import sys
 import tempfile
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
 from typing import Any
 
 from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
@@ -28,6 +27,7 @@ from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions,
 
 import supvisors
 from supvisors.plugin.config.definitions import attach_digests
+from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.config.rule_sections import (
     ADDRESS_SECTION,
     attach_sections,
@@ -144,34 +144,6 @@ class RuntimePaths:
 
 
 PATHS = RuntimePaths()
-
-
-@dataclass(frozen=True)
-class ExpandedOptions:
-    """The options of one section of supervisord's configuration, with `%(name)s` expanded.
-
-    Attributes:
-        file: the configuration file in which the section begins.
-        options: option -> expanded value.
-        problems: option -> why its expansion failed. Such an option keeps its original value.
-        state_dir: the default state directory, or None if `state_dir` is set or has no default.
-        state_dir_option: the `state_dir` option before expansion, or '' if it is not set.
-        has_fixed_addresses: the addresses of supervisord's HTTP servers depend only on the file.
-        classic: the fields of `ClassicContext` in `config/classic.py`.
-    """
-
-    file: str = ""
-    options: dict[str, str] = field(default_factory=dict)
-    problems: dict[str, str] = field(default_factory=dict)
-    state_dir: str | None = field(default=None, compare=False)
-    state_dir_option: str = field(default="", compare=False)
-    has_fixed_addresses: bool = field(default=False, compare=False)
-    classic: dict[str, Any] = field(default_factory=dict, compare=False)
-
-    @property
-    def effective(self) -> dict[str, str]:
-        """The options including the default `state_dir`, which the agent cannot work out itself."""
-        return {**self.options, "state_dir": self.state_dir} if self.state_dir else self.options
 
 
 def collect(

@@ -13,7 +13,7 @@ import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
@@ -32,11 +32,9 @@ from supvisors.domain.sections import (
     written_values,
 )
 from supvisors.files.reading import opened
+from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.config.start_mode import set_start_modes
-
-if TYPE_CHECKING:
-    from supvisors.plugin.config.config_hook import ExpandedOptions
 
 ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
 #: This limits the size of a message to the agent.
