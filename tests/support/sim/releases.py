@@ -185,6 +185,7 @@ class _Options:
     supvisors: object = field(default_factory=lambda: SimpleNamespace(effective={}))
     supvisors_sections: dict[str, object] = field(default_factory=dict)
     supvisors_check_sections: dict[str, object] = field(default_factory=dict)
+    supvisors_checks: dict[str, object] = field(default_factory=dict)
     supvisors_option_names: tuple[str, ...] = ()
     supvisors_unread_options: tuple[object, ...] = ()
 
