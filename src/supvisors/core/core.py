@@ -562,7 +562,7 @@ class Core:
     def has_unmet_requires(self, namespec: str) -> bool:
         """Return whether a local program's `requires` is unmet, so that no liveness failure counts.
 
-        A member has the master's last answer, and only for the programs that may have a liveness
+        A member has the master's last response, and only for the programs that may have a liveness
         check or a memory limit.
         """
         if self._member is not None:

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from supvisors.domain.immutable import immutable
 
-#: Longer texts of a host are cut, because the master stores them.
+#: Longer texts of a host are truncated, because the master stores them.
 DETAIL_LENGTH_MAX: Final = 500
 
 
@@ -176,7 +176,7 @@ class StepReport:
     def decode(cls, text: str) -> StepReport:
         """Return the report in a text from `encode`, or raise `ValueError`.
 
-        Members are not trusted, so every value is checked, and long texts are cut.
+        Members are not trusted, so every value is checked, and long texts are truncated.
         """
         values = _decoded_fields(cls, text)
         state = StepState(values.pop("state", ""))

@@ -298,7 +298,7 @@ class Monitor:
         return max((facts.paused_s or facts.spawned_s) + within_s, facts.extended_s)
 
     def _readiness_deadline_s(self, check: Check) -> float:
-        """Return the same for a readiness check. One that corrects a wrong port begins anew."""
+        """Return the same for a readiness check. One that corrects a wrong port begins again."""
         if self._facts.is_on_test:
             return self._began_s + check.within_s
         return self._deadline_s(check.within_s)

@@ -380,8 +380,8 @@ def _advance_reversal(progress: DeploymentRecords, seen: Observation) -> Deploym
     open_steps = [step for step in progress.steps.values() if not step.is_closed]
     progress = progress.with_steps(_followed_back(deployment, step, seen) for step in open_steps)
 
-    # A host on which the release has failed or has yet to start serves nobody, and a standby must
-    # not take over with that release. Neither waits for its turn.
+    # A host on which the release has failed or has yet to start serves no client, and a standby
+    # must not take over with that release. Neither waits for its turn.
     waiting = progress.in_state(*_HAS_RELEASE)
     due = [step for step in waiting if step.state in _NOT_SERVING or step.is_idle]
     if not due and not progress.in_state(StepState.REVERTING):

@@ -242,7 +242,7 @@ class Backups:
             return self._processes.rules
 
         # After the loss of all state, the directors have adopted the rule options of their files.
-        # Those are newer than the backup's, but nobody has applied XML rules since.
+        # Those are newer than the backup's, but no operator has applied XML rules since.
         if isinstance(latest, RulesRecord) and saved.applied_ns and not latest.applied_ns:
             combined = self._restore_rules(saved, [latest.sections])
             if combined is not None:

@@ -443,8 +443,8 @@ class GroupUpdate:
         elif step.stage is _Stage.TRIAL and problem:
             step.failure = step.failure or problem
 
-            # Without the agent, nobody would start the programs that the reversal stops. Until it
-            # returns, `autorestart` keeps the release running as well as it can.
+            # Without the agent, nothing would start the programs that the reversal stops. Until
+            # it returns, `autorestart` keeps the release running as well as it can.
             if step.command.reverts and self._tracker.conditions.is_connected():
                 self._revert()
                 self._advance()  # before `autorestart` runs the failed program again
