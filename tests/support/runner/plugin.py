@@ -133,12 +133,16 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def _error(report: pytest.TestReport | pytest.CollectReport) -> list[str]:
-    """Return the places in the test's file where it failed, and the first lines of the error."""
+    """Return the places in the test's file where it failed, and both ends of the error."""
     text = report.longreprtext
     places = re.findall(rf"^\S*{re.escape(Path(report.fspath).name)}:\d+(?=:)", text, re.M)
     statement = re.findall(r"^> +(.*)", text, re.M)[:1]
     errors = re.findall(r"^E +(\S.*)", text, re.M) or text.splitlines()
-    lines = [" ".join([*places[:2], *statement]), *errors[:ERROR_LINES_MAX]]
+
+    # An error often quotes the output of a command, which gives its reason last.
+    if len(errors) > 2 * ERROR_LINES_MAX:
+        errors = [*errors[:ERROR_LINES_MAX], "...", *errors[-ERROR_LINES_MAX:]]
+    lines = [" ".join([*places[:2], *statement]), *errors]
     return [line[:ERROR_COLUMNS_MAX] for line in lines if line]
 
 

@@ -22,7 +22,7 @@ class Result(msgspec.Struct, tag=True):
     Attributes:
         outcome: "long" if the test was left out because it belongs to a long make target.
         reasons: the missing requirements, or the name of the long target.
-        error: the location and the first lines of the first error.
+        error: the location of the first error, and its first and last lines.
     """
 
     test: str
