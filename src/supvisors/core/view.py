@@ -203,6 +203,11 @@ class ClusterView:
     deployments: tuple[DeploymentRecords, ...] = ()
 
     @property
+    def is_member(self) -> bool:
+        """Whether this is the view of a member, which has no table."""
+        return bool(self.directors) and self.local not in self.directors
+
+    @property
     def warnings(self) -> tuple[str, ...]:
         """The texts of `notices`."""
         return tuple(map(str, self.notices))

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.explain.health import assess_health
+from supvisors.core.explain.health import MASTER_WAIT_S, AlarmWatch, assess_health
 from supvisors.domain.model import ProcessRule
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
@@ -94,3 +94,21 @@ def test_agent_that_starts_while_a_host_is_lost_raises_the_alarm() -> None:
     watcher.restart_agent("beta")
     watcher.seconds(30)
     assert watcher.states() == ["DOWN"]
+
+
+def test_member_waits_for_a_director_each_time_that_it_loses_one() -> None:
+    cluster = watched().cluster
+    cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
+    cluster.seconds(1)
+    alone = replace(
+        cluster.view("beta"), directors=("alpha",), master=None, has_quorum=False, is_current=False
+    )
+    watch = AlarmWatch()
+
+    for lost_s in (0, 100):
+        for second in range(int(MASTER_WAIT_S) + 1):
+            assert not watch.assess(lost_s + second, alone, ())
+        assert watch.assess(lost_s + MASTER_WAIT_S + 1, alone, ())
+
+        # A director is back, and sends its own alarms.
+        assert watch.assess(lost_s + 50, None, ()) is None

@@ -43,8 +43,7 @@ class Alarms:
             view: returns None while this agent cannot or need not assess them.
         """
         began_s = time.thread_time()
-        if (current := view()) is not None:
-            self.update(self._watch.assess(time.monotonic(), current, self.raised))
+        self.update(self._watch.assess(time.monotonic(), view(), self.raised))
         pause_s = max(PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)
         asyncio.get_running_loop().call_later(pause_s, self.watch, view)
 

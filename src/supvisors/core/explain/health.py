@@ -144,7 +144,7 @@ def _changing(view: ClusterView) -> Iterator[str]:
 
 def _estimated(view: ClusterView) -> Iterator[Finding]:
     """On a member, which cannot diagnose processes, yield what their statuses reveal."""
-    if not view.directors or view.local in view.directors:
+    if not view.is_member:
         return
     for status in view.applications:
         if status.major_failure or status.minor_failure:
@@ -173,7 +173,7 @@ class AlarmWatch:
         self._had_master = False
 
     def assess(
-        self, now_s: float, view: ClusterView, raised: Iterable[AlarmStatus]
+        self, now_s: float, view: ClusterView | None, raised: Iterable[AlarmStatus]
     ) -> tuple[AlarmStatus, ...] | None:
         """Return the alarms that replace `raised`, or None if the view is no basis for them.
 
@@ -181,8 +181,15 @@ class AlarmWatch:
 
         Args:
             now_s: a monotonic time.
-            view: of an agent that has stopped waiting for the reports of other hosts.
+            view: None while the agent waits for the reports of other hosts, and on a member that
+                receives the alarms of a director.
         """
+        # A member may next be without a director days later, which is a new incident.
+        if view is None:
+            self._before = {}
+            self._masterless_s = None
+            return None
+
         before = self._before
         if self._awaits_master(now_s, view) or view.supvisors.state in ENDING:
             self._before = {}
@@ -205,7 +212,10 @@ class AlarmWatch:
             self._masterless_s = now_s
         self._had_master = view.is_current
         is_recent = self._masterless_s is not None and now_s < self._masterless_s + MASTER_WAIT_S
-        return is_recent and view.has_quorum and not view.is_current
+
+        # A member cannot count the voters. The agent of its only director may just be restarting.
+        is_master_possible = view.has_quorum or view.is_member
+        return is_recent and is_master_possible and not view.is_current
 
 
 # --- problems ------------------------------------------------------------------------------
