@@ -209,7 +209,7 @@ class Causes:
             named = self._cause(Kind.PROGRAM_COMMAND, command.issued_s, command)
             match command.action:
                 case Action.RESTART if command.is_move:
-                    yield replace(named, restarts=True, known_s=NEVER)
+                    yield replace(named, restarts=True, known_s=self._after_trials(named))
                 case Action.START | Action.START_HERE | Action.RESTART:
                     yield replace(named, restarts=command.action in RESTART_ACTIONS)
                 case Action.ROLLING_RESTART:
@@ -227,6 +227,14 @@ class Causes:
                 case Action.END_CLUSTER:
                     after = _ANY if slot.is_automatic else _UNFINISHED
                     yield replace(named, kind=Kind.APPLICATION_COMMAND, restarts=True, after=after)
+
+    def _after_trials(self, move: Cause) -> float:
+        """Return by when the master has acted on a `move`, which may wait for a deployment."""
+        known_s = move.known_s
+        for deployment in self._cluster.history.deployments:
+            if deployment.began_s <= known_s:
+                known_s = max(known_s, self._calm_after(deployment.ended_s))
+        return known_s
 
     def _application_request(self, slot: Slot, command: Command) -> Cause:
         """Return one slot's share of the start or restart of its application."""
