@@ -743,7 +743,7 @@ class RereadBody(TypedDict):
     get other health checks without a restart. `failing` are the processes of these groups that do
     not work now. `notes` lists changes that need a manual step. `rules` has the host's rule
     options, `definitions` the old and the new digest of each changed group, and `digest` that of
-    all files.
+    all files. `within` is the longest `within` of the checks in these groups' sections, or 0.
     """
 
     added: list[str]
@@ -758,6 +758,7 @@ class RereadBody(TypedDict):
     notes: list[str]
     definitions: dict[str, list[str]]
     digest: str
+    within: int
 
 
 class PreviewBody(TypedDict):

@@ -227,7 +227,7 @@ _ADDRESSES = Parameter("names", str, "The names of hosts, separated by commas.")
 _ONLY_DEAD = Parameter(
     "only_dead", bool, "Remove no host unless all of them are dead.", default=False
 )
-#: How long a deployment waits for each host by default, in addition to the healthy time.
+#: The shortest default time for which a deployment waits for a host, beyond the healthy time.
 DEPLOYMENT_TIMEOUT_S: Final = 300
 _DEPLOYED_HOSTS = (
     Parameter("hosts", str, "The hosts to include, separated by commas; empty for all.", ""),
@@ -235,7 +235,13 @@ _DEPLOYED_HOSTS = (
 )
 _DEPLOYMENT_OPTIONS = (
     Parameter("at_a_time", int, "How many hosts with running programs update together.", 1),
-    Parameter("timeout", int, "How many seconds to wait for each host.", DEPLOYMENT_TIMEOUT_S),
+    Parameter(
+        "timeout",
+        int,
+        f"How many seconds to wait for each host. With 0, it is {DEPLOYMENT_TIMEOUT_S}, or twice "
+        "the longest `within` of the groups' checks if that is more.",
+        0,
+    ),
     Parameter("healthy_time", int, "For how many seconds the programs must work.", HEALTHY_TIME_S),
     Parameter("revert", bool, "Return to the previous definitions after a failure.", default=True),
     Parameter("digest", str, "Fail unless the files are those of this preview.", ""),

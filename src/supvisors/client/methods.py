@@ -94,7 +94,7 @@ class CommandMethods:
         hosts: str = "",
         without: str = "",
         at_a_time: int = 1,
-        timeout: int = 300,
+        timeout: int = 0,
         healthy_time: int = 10,
         revert: bool = True,
         digest: str = "",

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from supvisors.config import ConfigProblem
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.model import Check, ProcessRule
 from supvisors.domain.sections import CHECK_OPTIONS, LoadedChecks, Section
 from supvisors.rules.diagnostics import Diagnostics
 
@@ -35,6 +35,12 @@ def check_errors(sections: Iterable[Section]) -> Iterator[ConfigProblem]:
     """Yield the errors in the health checks of some sections."""
     for section in sections:
         yield from _read(section)[1]
+
+
+def longest_within_s(sections: Iterable[Section]) -> int:
+    """Return the longest time that a check of some sections allows for a start, or 0."""
+    values = (value for section in sections for value in _read(section)[0].values())
+    return max((each.within_s for each in values if isinstance(each, Check)), default=0)
 
 
 def without_invalid_checks(section: Section) -> Section:

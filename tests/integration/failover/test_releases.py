@@ -664,3 +664,20 @@ def test_the_output_of_repeated_failed_starts_is_shown_once(tmp_path: Path) -> N
         shop.write(other=f"{plain}startretries = 1")
         assert shop.update(status=1).count("ImportError: payments") == 1
         assert shop.journal() == ["start plain broken alpha"] * 2
+
+
+def test_the_default_timeout_allows_for_the_longest_within(tmp_path: Path) -> None:
+    in_xml = '<liveness exec="true" within="400"/>'
+    command = "[supvisors_check:true]\ncommand = true\n"
+    with open_shop(tmp_path, "db web", web=in_xml, count=1) as shop:
+        shop.write(db="2", other=command)
+        shop.update()
+        assert shop.record()["timeout"] == 300
+
+        shop.write(web="2", other=command)
+        shop.update()
+        assert shop.record()["timeout"] == 800
+
+        shop.write(other=f"{command}{section('cache', '1')}readiness = log=listening within=900")
+        shop.update()
+        assert shop.record()["timeout"] == 1800

@@ -29,6 +29,7 @@ from supvisors.api.results import (
     RereadBody,
     StepBody,
 )
+from supvisors.api.table import DEPLOYMENT_TIMEOUT_S
 from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.deployment.submission import relation_to
 from supvisors.core.explain.deployments import current, summary, warning_about
@@ -103,7 +104,7 @@ def begin_deployment(
 ) -> Survey[int]:
     """Make the hosts reread their files, and have the master deploy the changes."""
     _check_range("at_a_time", at_a_time, 1)
-    _check_range("timeout", timeout, 1)
+    _check_range("timeout", timeout, 0)
     _check_range("healthy_time", healthy_time, 0)
     lookup.check_master(context.view)
     _check_directors(context)
@@ -123,7 +124,7 @@ def begin_deployment(
         deployment = Deployment(
             groups=rules.changed_groups if rules is not None else (),
             at_a_time=at_a_time,
-            timeout_s=timeout,
+            timeout_s=timeout or _default_timeout_s(context, readings),
             healthy_time_s=healthy_time,
             reverts=revert,
             previous_rules=(rules.previous_sections,) if rules is not None else (),
@@ -138,6 +139,24 @@ def begin_deployment(
         return _send(request)
 
     return _read_files(context, hosts, without, submit, is_preview=False)
+
+
+def _default_timeout_s(context: CommandContext, readings: _Readings) -> int:
+    """Return a timeout that does not revert a release whose start is as slow as its checks allow.
+
+    A database may have `within=900` for its recovery, and its clients start only after that.
+    """
+    bodies = readings.results.values()
+    allowed_s = [body["within"] for body in bodies]
+
+    # The hosts know only the checks in their sections, and not those in XML rules.
+    for namespec in {name for body in bodies for name in (*body["restarts"], *body["new"])}:
+        group, _, name = namespec.partition(":")
+        rule = context.rules.process(group, name)
+        allowed_s += [each.within_s for each in (rule.readiness, rule.liveness) if each]
+
+    timeout_s = max(DEPLOYMENT_TIMEOUT_S, 2 * max(allowed_s, default=0))
+    return min(timeout_s, _NUMBER_MAX)
 
 
 def cancel_deployment(context: CommandContext) -> Deferred[int]:

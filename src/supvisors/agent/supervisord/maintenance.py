@@ -27,7 +27,7 @@ from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
 from supvisors.rules.ignored_options import ignored_options
-from supvisors.rules.section_checks import check_errors
+from supvisors.rules.section_checks import check_errors, longest_within_s
 
 #: This must be shorter than the caller's timeout.
 _CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
@@ -91,9 +91,11 @@ class HostMaintenance:
         problems = [*check_errors(chain(*checks.values())), *ignored_options(unread, written)]
         if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
-        return _result(self._reread_result(read, written))
+        return _result(self._reread_result(read, written, checks))
 
-    def _reread_result(self, read: dict[str, Any], written: GroupSections) -> RereadBody:
+    def _reread_result(
+        self, read: dict[str, Any], written: GroupSections, checks: GroupSections
+    ) -> RereadBody:
         """Return the changes that supervisord has found, with notes about manual steps."""
         old = self._hello.options
         new = read["options"]
@@ -117,10 +119,14 @@ class HostMaintenance:
                 notes.append(f"warning: [{header}] {option} is unknown and ignored. Hint: {hint}")
 
         modes = msgspec.convert(read["start_modes"], StartModes)
-        notes += self._describe_starts(written, modes, {*read["added"], *read["changed"]})
+        groups = {*read["added"], *read["changed"]}
+        notes += self._describe_starts(written, modes, groups)
+        within_s = longest_within_s(each for name in groups for each in checks.get(name, ()))
 
         rules = "" if self._is_member else read["rules"]  # they would be ignored
-        return msgspec.convert({**read, "notes": notes, "rules": rules}, RereadBody)
+        return msgspec.convert(
+            {**read, "notes": notes, "rules": rules, "within": within_s}, RereadBody
+        )
 
 
 def _listed_problems(problems: list[ConfigProblem]) -> str:

@@ -43,14 +43,16 @@ def update(
         int, typer.Option("--rolling", metavar="K", min=1, help="Update K hosts at a time.")
     ] = 1,
     timeout_s: Annotated[
-        int,
+        int | None,
         typer.Option(
             "--timeout",
             metavar="SECONDS",
             min=1,
-            help="Revert the update if a host takes longer than this, plus --healthy-time.",
+            help="Revert the update if a host takes longer than this, plus --healthy-time. The "
+            f"default is {DEPLOYMENT_TIMEOUT_S}, or twice the longest 'within' of the groups' "
+            "checks if that is more.",
         ),
-    ] = DEPLOYMENT_TIMEOUT_S,
+    ] = None,
     healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
     no_revert: Annotated[
         bool, typer.Option("--no-revert", help="Keep the new definitions if they fail.")
@@ -101,7 +103,7 @@ def update(
             hosts=named,
             without=excluded,
             at_a_time=rolling,
-            timeout=timeout_s,
+            timeout=timeout_s or 0,
             healthy_time=healthy_time_s,
             revert=not no_revert,
             digest=preview["digest"],
