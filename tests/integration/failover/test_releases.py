@@ -681,3 +681,15 @@ def test_the_default_timeout_allows_for_the_longest_within(tmp_path: Path) -> No
         shop.write(other=f"{command}{section('cache', '1')}readiness = log=listening within=900")
         shop.update()
         assert shop.record()["timeout"] == 1800
+
+
+def test_a_new_application_starts_on_its_preferred_host(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db") as shop:
+        other = ""
+        for first, *rest in ("gamma", "alpha", "beta"), ("beta", "gamma", "alpha"):
+            other += section(f"on_{first}", "v1")
+            other += f"failover = together\naddresses = {', '.join([first, *rest])}\n"
+            shop.write(other=other)
+            shop.update()
+            shop.wait_starts(1)
+            assert shop.starts() == [f"start on_{first} v1 {first}"]

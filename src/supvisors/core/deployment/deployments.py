@@ -17,6 +17,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.deployment import machine
 from supvisors.core.deployment.machine import DeploymentRecords, Observation, action_for
 from supvisors.core.deployment.observer import ProgramObserver
@@ -109,6 +110,7 @@ class Deployments:
         desired: DesiredStates,
         rules: ActiveRules,
         hosts: Hosts,
+        slots: Slots,
         control_loop: ControlLoop,
         restore_rules: RulesRestorer,
         standbys: Standbys,
@@ -123,7 +125,7 @@ class Deployments:
         self._rules = rules
         self._hosts = hosts
         self._control_loop = control_loop
-        self._programs = ProgramObserver(shared, control_loop)
+        self._programs = ProgramObserver(shared, slots, control_loop)
         self._restore_rules = restore_rules
         self._standbys = standbys
 
@@ -374,6 +376,7 @@ class Deployments:
             away,
             with_release=with_release,
             replicating={h for h, each in pending.items() if self._programs.would_start(each)},
+            preferred=self._programs.preferred_hosts(pending),
             dependent=self._programs.dependent_hosts(pending),
             lacking_rules={host for host in pending if not self._has_rules(deployment, host)},
             pending_start=self._programs.pending_start(deployment.groups),

@@ -9,7 +9,7 @@
 Neither remembers anything, so a new master continues a deployment by asking the hosts again.
 
 A *batch* is a set of hosts that load the release side by side. A host is *idle* if loading the
-release starts and stops nothing there.
+release stops nothing there, and starts no replica.
 """
 
 from __future__ import annotations
@@ -50,6 +50,7 @@ class Observation:
         reports: by host, the latest response to the action that its step implies now.
         away: by host, why it cannot take part, such as "it is down".
         replicating: the pending hosts on which a program that the release adds would start.
+        preferred: the pending hosts that are the first choice of a new single-instance program.
         dependent: the pending hosts that restart a program which needs one that another pending
             host restarts.
         lacking_rules: the hosts that do not use the release's rules yet.
@@ -67,6 +68,7 @@ class Observation:
     reports: Mapping[str, StepReport] = field(default_factory=dict)
     away: Mapping[str, str] = field(default_factory=dict)
     replicating: Set[str] = frozenset()
+    preferred: Set[str] = frozenset()
     dependent: Set[str] = frozenset()
     lacking_rules: Set[str] = frozenset()
     with_release: Set[str] = frozenset()
@@ -261,8 +263,10 @@ def _next_batch(pending: list[HostStep], at_a_time: int, seen: Observation) -> l
     equals = [step for step in pending if rank(step) == first_rank]
     reports = [seen.reports[step.host] for step in equals]
 
+    # A new application starts as soon as any host has loaded it. The host that is first in its
+    # `addresses` may have its data, so the others must not get ahead of that one.
     if _is_idle(equals[0].host, seen):
-        return equals
+        return [step for step in equals if step.host in seen.preferred] or equals
 
     # No changed program works on these hosts, and the repair of one may depend on another.
     if all(report.failing and report.failing == report.restarts for report in reports):

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from typing import Final
 
 from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.protocol.records import CauseKind, Deployment, HostStep
 from supvisors.core.reconciler.model import FAILURES, Reason, SlotOutcome, State
 from supvisors.core.shared import Shared
@@ -27,9 +28,10 @@ def _is_due_to_start(outcome: SlotOutcome) -> bool:
 class ProgramObserver:
     """Answers a deployment's questions about the programs of the groups that it changes."""
 
-    def __init__(self, shared: Shared, control_loop: ControlLoop) -> None:
+    def __init__(self, shared: Shared, slots: Slots, control_loop: ControlLoop) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
+        self._slots = slots
         self._control_loop = control_loop
 
     def loaded_digests(self, host: str) -> dict[str, str]:
@@ -53,6 +55,35 @@ class ProgramObserver:
             if not is_managed or not self._processes.program_rule(namespec).single:
                 return True
         return False
+
+    def preferred_hosts(self, reports: Mapping[str, StepReport]) -> set[str]:
+        """Return the first choice of each new single-instance program that no host can run yet.
+
+        Args:
+            reports: those of the hosts that have yet to load the release, in the hosts' order.
+        """
+        adding: defaultdict[str, list[str]] = defaultdict(list)
+        for host, report in reports.items():
+            if self._slots.hosts[host].drain is None:
+                for namespec in report.added:
+                    adding[namespec].append(host)
+
+        preferred = set()
+        for namespec, hosts in adding.items():
+            rule = self._processes.program_rule(namespec)
+            outcome = self._control_loop.of_program(namespec).get("")
+            if not rule.single or (outcome is not None and outcome.slot.candidates):
+                continue
+
+            # `#` and `@` leave no choice, but the other programs must not start without this one.
+            if rule.is_by_index:
+                preferred.update(hosts)
+                continue
+
+            allowed = rule.allowed_hosts(0, hosts, self._slots.labelled)
+            if first := next((host for host in allowed if host in hosts), None):
+                preferred.add(first)
+        return preferred
 
     def dependent_hosts(self, reports: Mapping[str, StepReport]) -> set[str]:
         """Return the hosts that restart a program which needs one that only other hosts restart.

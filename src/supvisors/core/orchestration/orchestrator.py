@@ -158,6 +158,7 @@ class Orchestrator:
             desired=self.desired,
             rules=rules,
             hosts=self._hosts,
+            slots=self.slots,
             control_loop=self.control_loop,
             restore_rules=restore_rules,
             standbys=self.standbys,
