@@ -72,12 +72,15 @@ def renew_guards(directory: str, incarnation: str, since_s: float) -> None:
                     sender.sendto(message, socket.MSG_DONTWAIT, os.path.join(directory, name))
 
 
-def killing_pipe(group_id: int) -> tuple[int, ...]:
-    """Return a pipe whose closing kills a process group, and never a later one with the same ID."""
+def killing_pipe(target: int) -> tuple[int, ...]:
+    """Return a pipe whose closing kills a process, or a group if `target` is negative.
+
+    It never kills a later process or group with the same ID.
+    """
     pipe = os.pipe()
     for end in pipe:  # the end that is closed last sends the signal, and that can be either
         with suppress(ProcessLookupError):
-            fcntl.fcntl(end, fcntl.F_SETOWN, -group_id)
+            fcntl.fcntl(end, fcntl.F_SETOWN, target)
         fcntl.fcntl(end, fcntl.F_SETSIG, signal.SIGKILL)
         fcntl.fcntl(end, fcntl.F_SETFL, os.O_ASYNC)
     return pipe
@@ -89,46 +92,65 @@ def now_s() -> float:
 
 
 class _Programs:
-    """The process groups that are killed when this process exits."""
+    """The processes that are killed when this process exits.
+
+    A *target* is a PID, or the negated ID of a process group, as for kill(2).
+    """
 
     def __init__(self) -> None:
+        #: By target.
         self._pipes: dict[int, tuple[int, ...]] = {}
         self._stop_signals: dict[int, int] = {}
         self._members: set[int] = set()
-        self._supervisord_group = _group_of(os.getppid())
 
     def __bool__(self) -> bool:
         return bool(self._pipes)
 
     def add(self, pid: int, stop_signal: int, pipe: tuple[int, ...]) -> None:
-        self._pipes[pid] = pipe
+        self._pipes[-pid] = pipe
         self._stop_signals[pid] = stop_signal
         self._members.add(pid)
 
     def scan(self) -> bool:
-        """Drop the empty groups, and add those of descendants; return whether there are new ones.
+        """Drop the empty targets, and add those of descendants; return whether there are new ones.
 
         PostgreSQL, for example, puts each of its children in a group of its own.
         """
-        for group_id in [each for each in self._pipes if not send_signal(-each, 0)]:
-            self._stop_signals.pop(group_id, None)
-            for end in self._pipes.pop(group_id):
+        for target in [each for each in self._pipes if not send_signal(each, 0)]:
+            self._stop_signals.pop(-target, None)
+            for end in self._pipes.pop(target):
                 os.close(end)
 
         count = len(self._pipes)
         # Known members are kept, because their parent may have exited.
-        pending = [pid for pid in self._members if _group_of(pid) in self._pipes]
+        pending = [pid for pid in self._members if self._has_pipe(pid)]
         self._members = set(pending)
         while pending:
             children = set(_children(pending.pop())) - self._members
             self._members |= children
             pending += children
-            for group_id in set(map(_group_of, children)) - {0, self._supervisord_group}:
-                is_theirs = group_id in self._members or not _group_of(group_id)  # or has no leader
-                if is_theirs and group_id not in self._pipes:
-                    with suppress(OSError):  # a lack of descriptors must not kill the programs
-                        self._pipes[group_id] = killing_pipe(group_id)
+            for child in children:
+                # It may have exited, and a lack of descriptors must not kill the programs.
+                with suppress(OSError):
+                    target = self._target_of(child)
+                    if target not in self._pipes:
+                        self._pipes[target] = killing_pipe(target)
         return len(self._pipes) > count
+
+    def _has_pipe(self, pid: int) -> bool:
+        return pid in self._pipes or -_group_of(pid) in self._pipes
+
+    def _target_of(self, pid: int) -> int:
+        """Return a descendant's group if that belongs to the programs, and otherwise its PID."""
+        # The session is read first, because a process can leave ours but never return to it.
+        has_own_session = os.getsid(pid) != os.getsid(0)
+        group_id = os.getpgid(pid)
+
+        # Within supervisord's session, a process can join any group, such as that of another
+        # program's daemon. Any other session contains only descendants of the programs.
+        if has_own_session or group_id in self._members or -group_id in self._pipes:
+            return -group_id
+        return pid
 
     def stop(self) -> None:
         for pid, number in self._stop_signals.items():
@@ -138,8 +160,8 @@ class _Programs:
         """Suspend all groups, so that none can create another one before it is killed."""
         has_new = True
         while has_new:
-            for group_id in self._pipes:
-                send_signal(-group_id, signal.SIGSTOP)
+            for target in self._pipes:
+                send_signal(target, signal.SIGSTOP)
             has_new = self.scan()
 
     def release(self) -> None:

@@ -16,7 +16,7 @@ import json
 import os
 import signal
 from dataclasses import asdict, dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from supvisors.domain.runs import BY_NOTHING, HealthState, ProcessCause, Run
 from supvisors.files.reading import read_whole
@@ -48,6 +48,7 @@ class PidEntry:
         descendants: during a health restart or a self-fenced run's stop, the PID and start time of
             each descendant. They count as part of the process, even after it has exited.
         cause: that of its stop if it is `stopping`, otherwise that of its start.
+        pipes: the inodes of its standard streams, which its descendants inherit.
     """
 
     group: str
@@ -63,6 +64,7 @@ class PidEntry:
     run: Run | None = None
     descendants: tuple[tuple[int, int], ...] = ()
     cause: ProcessCause = BY_NOTHING
+    pipes: tuple[int, ...] = ()
 
     @property
     def namespec(self) -> str:
@@ -203,6 +205,19 @@ class PidTableFile:
         self._stale_lines = 0
 
 
+class PidEntries(NamedTuple):
+    """The content of a PID table.
+
+    Attributes:
+        listed: the processes whose exit supervisord has not handled.
+        latest: the last process of each program. One that has exited may have left descendants. It
+            is missing if the file has been compacted since.
+    """
+
+    listed: tuple[PidEntry, ...] = ()
+    latest: tuple[PidEntry, ...] = ()
+
+
 class PidTableReplacedError(Exception):
     """Another supervisord has replaced the requested PID table with its own."""
 
@@ -220,19 +235,26 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[PidEntry, ...]:
         ValueError: the file is corrupt.
         PidTableReplacedError: the file was not written by `dead_pid`.
     """
+    # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
+    entries = sorted(read_entries(path, dead_pid).listed, key=lambda entry: not entry.is_tied)
+    return tuple(entry for entry in entries if entry.is_running())
+
+
+def read_entries(path: str, dead_pid: int | None = None) -> PidEntries:
+    """Return all entries of a table. The arguments and errors are those of `survivors`."""
     try:
         data = read_whole(path, FILE_BYTES_MAX, {os.geteuid()})
     except FileNotFoundError:
         if dead_pid is None:
-            return ()
+            return PidEntries()
         raise
     try:
-        return _parse_survivors(data, dead_pid)
+        return _parse_entries(data, dead_pid)
     except (KeyError, TypeError, IndexError, AttributeError) as error:
         raise ValueError(f"the file is not a valid PID table ({error!r})") from error
 
 
-def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
+def _parse_entries(data: bytes, dead_pid: int | None) -> PidEntries:
     # The last line may be incomplete if the writer was killed.
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
     writer = lines[0]
@@ -244,21 +266,23 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
         if writer["pid"] != dead_pid:
             raise PidTableReplacedError
     elif writer.get("boot") != boot_id() or start_time(writer["pid"]) == writer["started"]:
-        return ()
+        return PidEntries()
 
-    running: dict[int, PidEntry] = {}
+    listed: dict[int, PidEntry] = {}
+    latest: dict[str, PidEntry] = {}
     for change in changes:
         if "ended" in change:
-            running.pop(change["ended"], None)
-        else:
-            run = change.pop("run", None)
-            change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
-            change["cause"] = cause_from_json(change["cause"])
-            running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
+            listed.pop(change["ended"], None)
+            continue
 
-    # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
-    entries = sorted(running.values(), key=lambda entry: not entry.is_tied)
-    return tuple(entry for entry in entries if entry.is_running())
+        run = change.pop("run", None)
+        change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
+        change["pipes"] = tuple(change.get("pipes", ()))
+        change["cause"] = cause_from_json(change["cause"])
+        entry = PidEntry(**change, run=run and run_from_json(run))
+        listed[entry.pid] = entry
+        latest[entry.namespec] = entry
+    return PidEntries(tuple(listed.values()), tuple(latest.values()))
 
 
 def _write_all(fd: int, data: bytes) -> None:

@@ -20,20 +20,20 @@ class ProcessGroup:
         descendants: the PID and start time of each process that `add_descendants` has found.
     """
 
-    def __init__(self, group_id: int) -> None:
+    def __init__(self, group_id: int, descendants: tuple[tuple[int, int], ...] = ()) -> None:
         self._id = group_id
         self._member = 0
         self._is_empty = False
-        self.descendants: tuple[tuple[int, int], ...] = ()
+        self.descendants = descendants
         #: The start time of each descendant outside the group, by PID.
-        self._outsiders: dict[int, int] = {}
+        self._outsiders = dict(descendants)
 
     def add_descendants(self, tree: ProcessTree, pipes: Collection[int] = ()) -> None:
         """Add the descendants that have left the group.
 
         Args:
-            pipes: our ends of the leader's standard streams. They lead to descendants whose parent
-                has exited, such as PostgreSQL's backends, but not to a daemon that has detached.
+            pipes: see `PidEntry`. They lead to descendants whose parent has exited, such as
+                PostgreSQL's backends, but not to a daemon that has detached.
         """
         own = [self._id] if self._has_group() else []
         family = tree.family(*own, *self._live_outsiders(), *tree.attached_to(pipes))

@@ -80,8 +80,8 @@ class ProcessTree:
         return [self._processes[pid] for pid in sorted(found) if pid in self._processes]
 
     def attached_to(self, pipes: Collection[int]) -> list[int]:
-        """Return the PIDs of the processes that have one of our pipes as a standard stream."""
-        names = (f"pipe:[{os.fstat(pipe).st_ino}]" for pipe in pipes)
+        """Return the PIDs of the processes that have one of these inodes as a standard stream."""
+        names = (f"pipe:[{inode}]" for inode in pipes)
         return [pid for name in names for pid in self._by_stream[name] if pid != os.getpid()]
 
     @cached_property

@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
@@ -177,3 +178,28 @@ def test_busy_backend_of_postgresql_is_killed_although_it_has_its_own_group(
 def kill(process: psutil.Process) -> None:
     with suppress(psutil.NoSuchProcess):
         process.kill()
+
+
+def test_child_in_the_group_of_another_programs_daemon_is_killed_alone(stack: ExitStack) -> None:
+    with subprocess.Popen(["sleep", "600"], process_group=0) as launcher:
+        daemon = stack.enter_context(subprocess.Popen(["sleep", "600"], process_group=launcher.pid))
+        stack.callback(daemon.kill)
+        launcher.kill()
+
+    guarded = Guarded(stack, 3600)
+    script = f"import subprocess; subprocess.run(['sleep', '600'], process_group={launcher.pid})"
+    parent = psutil.Process(guarded.start(sys.executable, "-c", script).pid)
+    guard = psutil.Process(guarded.guard.pid)
+    wait_for(lambda: pipes_of(guard) == 2, "the child has a pipe")
+    (child,) = parent.children()
+    stack.callback(kill, child)
+
+    guard.kill()
+    wait_for(lambda: not alive(child.pid), "the child is killed")
+    daemon.terminate()
+    assert daemon.wait(TIMEOUT_S) == -signal.SIGTERM
+
+
+def pipes_of(guard: psutil.Process) -> int:
+    """Return the number of a guard's pipes. A scan opens other files for a moment."""
+    return sum(each.is_fifo() for each in Path(f"/proc/{guard.pid}/fd").iterdir()) // 2

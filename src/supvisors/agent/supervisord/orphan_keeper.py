@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
-import signal
 import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -33,9 +33,15 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.runs import BY_SELF_FENCE, Instructions, ProcessCause
 from supvisors.domain.sections import LoadedChecks
+from supvisors.supervision.descendants import Descendants, MainExit
 from supvisors.supervision.liveness_probe import ProbeEndpoint, ProbePort
-from supvisors.supervision.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
-from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.pid_table import (
+    PidEntry,
+    PidTableReplacedError,
+    read_entries,
+    start_time,
+    survivors,
+)
 from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -151,8 +157,8 @@ class OrphanKeeper:
         if snapshot.leaving is not None:
             self._runs.leave(snapshot.leaving)
 
-        #: The process groups that have outlived their leader, or have been killed with it.
-        self._groups: dict[str, ProcessGroup] = {}
+        #: The descendants that have outlived a program's main process, and are being stopped.
+        self._remainders: dict[str, Descendants] = {}
         self._handle_input = handle_input
         self._on_finished = on_finished
         self._log = log
@@ -176,14 +182,16 @@ class OrphanKeeper:
 
         left = {entry.namespec: entry for entry in found if not entry.is_tied}
         self._orphans = dict(left)
+        self._stop_abandoned_descendants(pid_table_path, supervisord_pid)
+
         for name, info in list(self._infos.items()):
-            if name not in left and info.pid != os.getpid():
+            if name not in self._orphans and info.pid != os.getpid():
                 self._report_exit(info)
         for name, entry in left.items():
             self._adopt(name, entry)
 
         for report in self._runs.programs.reports():
-            if report.namespec not in left:
+            if report.namespec not in self._orphans:
                 self._runs.gave_up(report.namespec)
                 self._runs.gone(report.namespec)
 
@@ -197,18 +205,39 @@ class OrphanKeeper:
         )
         self._poll_periodically()
 
+    def _stop_abandoned_descendants(self, pid_table_path: str, supervisord_pid: int) -> None:
+        """Stop what is left of the programs whose main process has exited before this moment.
+
+        The kernel may have killed a server together with supervisord, for lack of memory.
+        """
+        try:
+            latest = read_entries(pid_table_path, supervisord_pid).latest
+        except (OSError, ValueError, PidTableReplacedError):
+            return  # `_survivors` has reported that
+
+        for entry in latest:
+            name = entry.namespec
+            run = self._runs.run(name)
+            if name in self._orphans or name not in self._infos or start_time(entry.pid):
+                continue
+            is_current = run and run.is_alive and entry.run and run.is_same(entry.run)
+            if is_current and self._stop_descendants(entry):
+                self._orphans[name] = entry
+                self._kill_after_timeout(entry)
+
     def _fence(self) -> None:
         """Stop the programs that must not run without contact to the master (self-fencing).
 
         They are stopped at once, because their permit is no longer renewed.
         """
-        tree = None
+        scan = functools.cache(ProcessTree)
         for name in self._runs.permit.take_fenced():
-            family = ProcessGroup(self._orphans[name].pid)
-            with contextlib.suppress(OSError):
-                tree = tree or ProcessTree()
-                family.add_descendants(tree)
-            entry = replace(self._orphans[name], descendants=family.descendants)
+            if name in self._remainders:
+                continue  # its main process has already exited
+
+            entry = self._orphans[name]
+            descendants = Descendants(entry, self._runs.instruction(name), scan)
+            entry = replace(entry, descendants=descendants.record())
             self._orphans[name] = entry
 
             try:
@@ -319,17 +348,20 @@ class OrphanKeeper:
             self._loop.add_reader(fd, self._poll)
 
     def _kill_after_timeout(self, entry: PidEntry) -> None:
-        """Kill the process if it is still running after `stopwaitsecs`, as supervisord would."""
+        """Kill the program if it is still running after `stopwaitsecs`, as supervisord would."""
+        self._loop.call_later(entry.stopwaitsecs, self._kill, entry)
 
-        def kill() -> None:
-            name = entry.namespec
-            if not self._is_closed and name in self._orphans:
-                with contextlib.suppress(OSError):
-                    entry.kill()
-                if self._ends_group(entry):
-                    self._groups.setdefault(name, ProcessGroup(entry.pid)).send(signal.SIGKILL)
+    def _kill(self, entry: PidEntry) -> None:
+        """Send SIGKILL until the program has ended, first to its main process."""
+        name = entry.namespec
+        if self._is_closed or name not in self._orphans:
+            return
 
-        self._loop.call_later(entry.stopwaitsecs, kill)
+        with contextlib.suppress(OSError):
+            entry.kill()
+        if name in self._remainders:
+            self._remainders[name].kill()
+        self._loop.call_later(POLL_PERIOD_S, self._kill, entry)
 
     def _poll_periodically(self) -> None:
         self._poll()
@@ -345,10 +377,10 @@ class OrphanKeeper:
             if start_time(entry.pid) == entry.started:
                 continue
             self._forget_fd(name)
-            if name not in self._groups and self._ends_group(entry):
-                self._stop_group(entry)
-            has_members = name in self._groups and self._groups[name].has_members()
-            if not has_members and not entry.is_running():
+            if name not in self._remainders and self._stop_descendants(entry):
+                self._kill_after_timeout(entry)
+            has_remainder = name in self._remainders and self._remainders[name].are_running()
+            if not has_remainder and not entry.is_running():
                 del self._orphans[name]
                 self._report_exit(self._infos[name])
 
@@ -356,24 +388,14 @@ class OrphanKeeper:
             self.close()
             self._on_finished(True)
 
-    def _ends_group(self, entry: PidEntry) -> bool:
-        """Return whether a program's process group ends with it; see `RunControl.defers_exit`."""
-        instruction = self._runs.instruction(entry.namespec)
-        is_stopping = self._infos[entry.namespec].state is ProcessState.STOPPING
-        owns_group = instruction.has_checks or (instruction.is_managed and entry.killasgroup)
-        return (owns_group or instruction.is_service) and (is_stopping or instruction.keeps_running)
-
-    def _stop_group(self, entry: PidEntry) -> None:
-        """Begin to stop the rest of the process group of a program that has exited."""
+    def _stop_descendants(self, entry: PidEntry) -> bool:
+        """Stop what must end with a main process that has exited; return whether there is any."""
         name = entry.namespec
-        group = ProcessGroup(entry.pid)
-        self._groups[name] = group
-        instruction = self._runs.instruction(name)
         is_stopping = self._infos[name].state is ProcessState.STOPPING
-        if instruction.has_checks or instruction.is_service or entry.stopasgroup:
-            group.send(entry.stopsignal, skips_group=is_stopping and entry.stopasgroup)
-        if not is_stopping:
-            self._kill_after_timeout(entry)
+        descendants = Descendants(entry, self._runs.instruction(name))
+        if descendants.stop(MainExit.STOPPED if is_stopping else MainExit.UNKNOWN):
+            self._remainders[name] = descendants
+        return name in self._remainders
 
     def _forget_fd(self, name: str) -> None:
         fd = self._fds.pop(name, None)

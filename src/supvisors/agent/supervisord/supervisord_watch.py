@@ -7,11 +7,11 @@ any further spawn for that run. It then stops the processes, and reports the end
 
 from __future__ import annotations
 
+import functools
 import os
-import signal
 import time
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -33,6 +33,7 @@ from supvisors.domain.runs import (
     CheckOutcome,
     HealthState,
     Instruction,
+    Instructions,
     Origin,
     Phase,
     ProcessCause,
@@ -41,15 +42,16 @@ from supvisors.domain.runs import (
     RunCommand,
 )
 from supvisors.supervision import fence_guard
+from supvisors.supervision.descendants import Descendants, MainExit
 from supvisors.supervision.pid_table import (
     PidEntry,
     PidTableReplacedError,
     boot_ns,
+    read_entries,
     start_time,
-    survivors,
 )
-from supvisors.supervision.process_group import ProcessGroup
 from supvisors.supervision.process_tree import ProcessTree, is_file_helper, read_stat
+from supvisors.supervision.runs.conditions import StartConditions
 
 #: By the state of supervisord's process in proc(5).
 _CAUSES: Final = {
@@ -59,33 +61,52 @@ _CAUSES: Final = {
 }
 
 
+class _ProcessStop:
+    """Stops a main process and then its descendants, as supervisord and the plugin would."""
+
+    def __init__(self, main: PidEntry, descendants: Descendants, *, is_unhealthy: bool) -> None:
+        self._main = main
+        self._descendants = descendants
+        self._kill_s = time.monotonic() + main.stopwaitsecs
+        self._has_stopped_descendants = False
+
+        is_stopped = main.stopping or self._has_main_process()
+        self._main_exit = MainExit.STOPPED if is_stopped else MainExit.CRASHED
+        if self._has_main_process() and not main.stopping:
+            descendants.record(is_unhealthy=is_unhealthy)
+            main.stop()
+
+    def advance(self, tree: ProcessTree) -> bool:
+        """Send the signals that are due, and return whether all processes have ended."""
+        is_overdue = time.monotonic() >= self._kill_s
+        if self._has_main_process():
+            if is_overdue:
+                self._main.kill()
+            return False
+        if not self._descendants.must_end(self._main_exit):
+            return True
+
+        if not self._has_stopped_descendants:
+            self._has_stopped_descendants = True
+            self._descendants.stop(self._main_exit)
+        if is_overdue:
+            self._descendants.kill()
+
+        # `are_running` does not count the processes that this user may not signal.
+        has_members = any(each.state != "Z" for each in tree.family(self._main.pid))
+        return not (has_members or self._main.is_running() or self._descendants.are_running())
+
+    def _has_main_process(self) -> bool:
+        return start_time(self._main.pid) == self._main.started
+
+
 @dataclass
 class _Ending:
-    """A run in its final phase, its processes, and when they get SIGKILL (`time.monotonic`)."""
+    """A run in its final phase, and the stop of its processes once that has begun."""
 
     run: Run
-    group: ProcessGroup | None = None
-    kill_s: float = 0.0
-    has_leader: bool = True
-
-    def signal_group(self, *, has_leader: bool) -> None:
-        """Send SIGTERM once the main process has exited, and SIGKILL once that is due."""
-        if self.group is None:
-            return
-        if self.has_leader and not has_leader:
-            self.has_leader = False
-            self.group.send(signal.SIGTERM)
-        if time.monotonic() >= self.kill_s:
-            self.group.send(signal.SIGKILL)
-
-    def has_processes(self, tree: ProcessTree, leader_pid: int | None) -> bool:
-        """Return whether any of the run's processes is left, apart from zombies."""
-        if self.group is None:
-            return False
-        # `has_members` does not count the processes that this user may not signal.
-        if leader_pid and any(each.state != "Z" for each in tree.family(leader_pid)):
-            return True
-        return self.group.has_members()
+    cause: ProcessCause
+    stop: _ProcessStop | None = None
 
 
 class SupervisordWatch:
@@ -103,6 +124,8 @@ class SupervisordWatch:
         self._ended: deque[ProgramReport] = deque()
         #: The last process group of each live run. It can outlive the PID in the process's state.
         self._groups: dict[str, int] = {}
+        #: All stops share one scan of /proc in each poll.
+        self._scan = functools.cache(ProcessTree)
         self._renewed_s = 0.0
         #: The highest age of the self-fencing permit during the current stall.
         self._permit_age_s = 0.0
@@ -127,6 +150,7 @@ class SupervisordWatch:
         with suppress(OSError, ValueError, PidTableReplacedError):  # then no end is certain
             if stat := read_stat(self._hello.supervisord_pid):  # `hidepid` can hide live processes
                 self._check_processes()
+        self._scan.cache_clear()
         self._ended.rotate(ENDED_RUNS_MAX)  # a longer list takes several heartbeats
         cause = _CAUSES.get(stat.state if stat else "", "the cause is unknown")
         return cause, tuple(islice(self._ended, ENDED_RUNS_MAX))
@@ -190,15 +214,15 @@ class SupervisordWatch:
             facts = [("process", name), ("why", cause.text)]
             self._log.write("warn", "stopping a process because supervisord hangs", facts)
             self._link.leave_stop(name, RunCommand(run.incarnation, run.run_id), cause)
-            self._endings[name] = _Ending(run)
+            self._endings[name] = _Ending(run, cause)
 
     def _check_processes(self) -> None:
         """Advance the stops that have begun, and end the runs that supervisord would have ended."""
         # A stop must have been delivered before the processes are listed.
         delivered = set(self._endings) if self._link.is_flushed else set()
-        listed = survivors(self._hello.pid_table_path, self._hello.supervisord_pid)
-        entries = {entry.namespec: entry for entry in listed}
-        tree = ProcessTree()
+        table = read_entries(self._hello.pid_table_path, self._hello.supervisord_pid)
+        entries = {entry.namespec: entry for entry in table.listed if entry.is_running()}
+        tree = self._scan()
         has_new_child = self._has_new_child(tree, {entry.pid for entry in entries.values()})
 
         services = self._services()
@@ -218,7 +242,7 @@ class SupervisordWatch:
                 continue
 
             if name in delivered:
-                self._stop_processes(info, entry, tree)
+                self._stop_processes(name, entry or self._exited_main(info, table.latest))
             elif run is None or not run.is_alive:
                 continue
             elif run.phase not in ACTIVE_PHASES and self._core.rules.is_managed(info.group):
@@ -252,39 +276,53 @@ class SupervisordWatch:
             code = CauseCode.SELF_FENCE if is_fenced else CauseCode.CRASH
             self._end(info.namespec, run, ProcessCause(code, why))
 
-    def _stop_processes(self, info: ProcessInfo, entry: PidEntry | None, tree: ProcessTree) -> None:
+    def _stop_processes(self, name: str, main: PidEntry | None) -> None:
         """Advance the stop of a run, and report its end if no process is left.
 
         Args:
-            entry: the program's main process, or None if that has exited.
+            main: the program's last main process, or None if it can have left nothing.
         """
-        ending = self._endings[info.namespec]
-        if entry and not (entry.run and ending.run.is_same(entry.run)):
+        ending = self._endings[name]
+        if main and main.is_running() and not (main.run and ending.run.is_same(main.run)):
             return  # the process belongs to another run
 
-        pid = entry.pid if entry else self._exited_leader(info)
-        # Without an entry, a live process with that PID is not known to belong to this run.
-        if ending.group is None and pid and (entry or not start_time(pid)):
-            ending.group = ProcessGroup(pid)
-            ending.group.add_descendants(tree)
-            ending.kill_s = time.monotonic() + info.timing.stopwaitsecs
-            if entry and not entry.stopping:
-                entry.stop()
-
-        ending.signal_group(has_leader=entry is not None)
-        if entry or ending.has_processes(tree, pid):
+        if ending.stop is None and main is not None:
+            descendants = Descendants(main, self._instruction(name), self._scan)
+            is_unhealthy = ending.cause.code is CauseCode.UNHEALTHY
+            ending.stop = _ProcessStop(main, descendants, is_unhealthy=is_unhealthy)
+        if ending.stop is not None and not ending.stop.advance(self._scan()):
             return
 
         run = replace(ending.run, is_alive=False, health=HealthState.NONE, health_reason="")
-        self._ended.append(ProgramReport(info.namespec, run.run_id, run))
-        del self._endings[info.namespec]
+        self._ended.append(ProgramReport(name, run.run_id, run))
+        del self._endings[name]
 
-    def _exited_leader(self, info: ProcessInfo) -> int | None:
-        """Return the PID of a program's last main process, whose group may still have members."""
-        if info.pid:
-            return info.pid
+    def _exited_main(self, info: ProcessInfo, latest: Iterable[PidEntry]) -> PidEntry | None:
+        """Return a program's last main process, which has exited and may have left descendants."""
         run = self._core.local_run(info.namespec)
-        return self._groups.get(info.namespec) if run and run.is_alive else None
+        pid = info.pid
+        if not pid and run and run.is_alive:
+            pid = self._groups.get(info.namespec, 0)
+
+        # A live process with that PID belongs to another program.
+        if not pid or start_time(pid):
+            return None
+
+        for entry in latest:
+            if (entry.namespec, entry.pid) == (info.namespec, pid):
+                return entry
+
+        # The PID table has been compacted since, so the stop signal and the pipes are unknown.
+        wait_s = info.timing.stopwaitsecs
+        return PidEntry(info.group, info.name, pid, 0, stopwaitsecs=wait_s, run=run)
+
+    def _instruction(self, name: str) -> Instruction:
+        """Return the instruction for a program as the plugin applies it, with the loaded checks."""
+        group = name.partition(":")[0]
+        conditions = StartConditions(is_connected=lambda: True)
+        conditions.set_instructions(self._link.instructions or Instructions(), time.monotonic())
+        conditions.set_loaded_checks(group, self._link.loaded_checks.get(group, {}))
+        return conditions.instruction(name)
 
 
 def _is_guard(pid: int) -> bool:

@@ -56,7 +56,7 @@ class FenceGuard:
         No response is needed, because the pipe also closes if the guard dies before it reads it.
         """
         os.setpgrp()
-        pipe = fence_guard.killing_pipe(os.getpid())
+        pipe = fence_guard.killing_pipe(-os.getpid())
         socket.send_fds(self._socket, [Message.ADD.encode(os.getpid(), stop_signal)], pipe)
         for end in pipe:
             os.close(end)

@@ -23,7 +23,7 @@ from supervisor.options import ProcessException, split_namespec
 from supervisor.process import ProcessGroupBase, Subprocess
 from supervisor.states import STOPPED_STATES, ProcessStates
 
-from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, StartMode
+from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, Run, StartMode
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.causes import Causes
 from supvisors.plugin.control.command_line import without_command_line
@@ -33,6 +33,8 @@ from supvisors.plugin.control.process_health import ProcessHealth
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.logs.log_reading import ProgramLog
 from supvisors.plugin.rpc.callers import is_local
+from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
+from supvisors.supervision.process_tree import has_other_end
 
 if TYPE_CHECKING:
     from supervisor.supervisord import Supervisor
@@ -42,6 +44,7 @@ CHANNELS = ("stdout", "stderr")
 #: The wait status used for an adopted process, whose real status is unavailable. It is neither an
 #: exit code nor a signal.
 UNKNOWN_STATUS = 0x7F
+_STDERR_FD = 2
 _SPAWNED_STATES = (ProcessStates.STARTING, ProcessStates.RUNNING, ProcessStates.STOPPING)
 
 
@@ -80,7 +83,6 @@ class ProcessHooks:
         logs: the log of each output channel that has a log file.
         log_starts: by channel, the offset and file ID at which the current process's output begins.
         notify: the socket of the current process, if it was spawned with a check that needs one.
-        is_adopted: the current process was spawned by an earlier supervisord.
         spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
         descendants: see `PidEntry`.
         stopped_s: when the last stop began, on `time.monotonic`.
@@ -114,11 +116,11 @@ class ProcessHooks:
         }
         self.log_starts: dict[str, tuple[int, int]] = {}
         self.notify: NotifySocket | None = None
-        self.is_adopted = False
         self.spawned_mono_ns = 0
         self.descendants: tuple[tuple[int, int], ...] = ()
         self.stopped_s = 0.0
 
+        self._adopted: PidEntry | None = None
         self._is_exit_deferred = False
         self._starting: tuple[int, int] | None = None  # wall and monotonic ns
         self._starting_with_args = False
@@ -278,6 +280,11 @@ class ProcessHooks:
         return self._starting_with_args
 
     @property
+    def is_adopted(self) -> bool:
+        """Whether the current process was spawned by an earlier supervisord."""
+        return self._adopted is not None
+
+    @property
     def is_stopped(self) -> bool:
         """Whether the process is in a state that Supervisor regards as stopped."""
         return self.process.state in STOPPED_STATES
@@ -312,7 +319,7 @@ class ProcessHooks:
         """Record the time of a spawn, on the clock of `monotonic_ns`."""
         self.spawned_mono_ns = mono_ns
         self.descendants = ()
-        self.is_adopted = False
+        self._adopted = None
         self._fatal_reason = ""
 
     def note_fatal_reason(self, reason: str) -> None:
@@ -329,12 +336,46 @@ class ProcessHooks:
         self._starting = None
         return timestamps
 
-    def note_survival(self, spawned_mono_ns: int, cause: ProcessCause) -> None:
+    def pid_entry(self, pid: int, run: Run | None) -> PidEntry:
+        """Describe the current process. Its start time is 0 if it has exited."""
+        process = self.process
+        return PidEntry(
+            group=self.group,
+            name=self.name,
+            pid=pid,
+            started=start_time(pid) or 0,
+            stopsignal=int(process.config.stopsignal),
+            stopwaitsecs=int(process.config.stopwaitsecs),
+            stopasgroup=bool(process.config.stopasgroup),
+            killasgroup=bool(process.config.killasgroup),
+            run=run,
+            descendants=self.descendants,
+            cause=self.causes.cause,
+            pipes=self._adopted.pipes if self._adopted else self._pipes_in_use(),
+        )
+
+    def _pipes_in_use(self) -> tuple[int, ...]:
+        """Return the inodes of the standard streams that some process still has open."""
+        inodes = []
+        for name in ("stdin", *CHANNELS):
+            pipe = self.process.pipes.get(name)
+
+            # If supervisord was started without standard streams, our end can take their place.
+            # The agent would then mistake supervisord for a descendant of the program.
+            if pipe is not None and pipe > _STDERR_FD and has_other_end(pipe):
+                inodes.append(os.fstat(pipe).st_ino)
+        return tuple(inodes)
+
+    def note_survival(self, entry: PidEntry) -> None:
         """Record that the process was adopted from an earlier supervisord, and keep its cause."""
+        spawned_mono_ns = boot_ns(entry.started)
         self.note_spawn(spawned_mono_ns)
-        self.is_adopted = True
+        self._adopted = entry
+
         self.health.record(ProcessStates.RUNNING, spawned_mono_ns / 1e9)
-        cause = cause._replace(text="supervisord: it outlived the supervisord that started it")
+        cause = entry.cause._replace(
+            text="supervisord: it outlived the supervisord that started it"
+        )
         self.causes.set_cause(cause)
         running_ns = int((self.process.laststart + self.process.config.startsecs) * 1e9)
         self.reported = replace(self.reported, cause=cause, event_ns=running_ns)

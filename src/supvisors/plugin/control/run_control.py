@@ -9,7 +9,7 @@ from __future__ import annotations
 import signal
 import threading
 import time
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
@@ -36,7 +36,7 @@ from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.control.notify_socket import NotifySocket
-from supvisors.plugin.control.process_hooks import CHANNELS, UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.plugin.control.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.plugin.control.start_retries import StartRetries
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.wake import Wakeups
@@ -45,8 +45,8 @@ from supvisors.plugin.recovery.run_files import RunFiles
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.supervision import fence_guard
-from supvisors.supervision.process_group import ProcessGroup
-from supvisors.supervision.process_tree import ProcessTree, has_other_end
+from supvisors.supervision.descendants import Descendants, MainExit
+from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.conditions import Rejection
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -95,15 +95,15 @@ _REJECTIONS: Final = {
 
 @dataclass
 class _Remainder:
-    """A process group that has outlived its leader.
+    """The descendants that have outlived a program's main process.
 
     Attributes:
-        kill_s: when the group gets SIGKILL, on `time.monotonic`.
-        finish: lets Supervisor see the leader's exit, if that has been held back.
+        kill_s: when they get SIGKILL, on `time.monotonic`.
+        finish: lets Supervisor see the exit of the main process, if that has been held back.
     """
 
     namespec: str
-    group: ProcessGroup
+    descendants: Descendants
     kill_s: float
     finish: Callable[[], object] | None = None
 
@@ -118,10 +118,15 @@ def _stop_process(hooks: ProcessHooks, cause: ProcessCause) -> None:
             process.stop()
 
 
-def _pipes_in_use(process: Subprocess) -> list[int]:
-    """Return our ends of the standard streams that another process still has open."""
-    pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS))
-    return [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]
+def _main_exit(hooks: ProcessHooks, status: int) -> MainExit:
+    """Return why a process has exited, given its wait status."""
+    if hooks.process.state == ProcessStates.STOPPING:
+        return MainExit.STOPPED
+    if status == UNKNOWN_STATUS:
+        return MainExit.UNKNOWN
+    if not hooks.is_expected(status):
+        return MainExit.CRASHED
+    return MainExit.RECYCLED if hooks.autorestarts(expected=True) else MainExit.FINISHED
 
 
 class RunControl:
@@ -163,7 +168,7 @@ class RunControl:
         self._socket_directory = socket_directory
         self._on_trigger = on_trigger
         #: The UNHEALTHY and self-fenced processes that are being stopped, with their descendants.
-        self._families: dict[ProcessHooks, ProcessGroup] = {}
+        self._families: dict[ProcessHooks, Descendants] = {}
         #: All restarts in one iteration of supervisord's loop share one scan of /proc.
         self._tree: ProcessTree | None = None
 
@@ -210,7 +215,7 @@ class RunControl:
         """
         self._wakeups = None
         for remainder in self._remainders:
-            remainder.group.send(signal.SIGKILL)
+            remainder.descendants.kill()
         if is_last:
             self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
 
@@ -528,7 +533,7 @@ class RunControl:
         ):
             return self.tracker.health.restart_delay_s(hooks.namespec, execution)
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
-        self._record_family(hooks)
+        self._record_family(hooks, is_unhealthy=True)
         with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, run.health_reason)):
             hooks.process.stop()
         return None
@@ -608,117 +613,63 @@ class RunControl:
     def defers_exit(
         self, hooks: ProcessHooks, pid: int, status: int, finish: Callable[[], object]
     ) -> bool:
-        """Handle the rest of a managed program's process group after its leader has exited.
+        """Stop the descendants that must end with a main process, which has just exited.
 
-        `_must_end_group` decides whether the rest is stopped. If so, it is killed after
-        `stopwaitsecs`. During a stop, the process stays STOPPING until then, so that everything
-        that waits for the stop also waits for the group.
-
-        The rest can include descendants in other groups. Health checks test all of a program's
-        processes, and no part of a program with `self_fence` may run twice.
+        They are killed after `stopwaitsecs`. During a stop, the process stays STOPPING until then,
+        so that everything that waits for the stop also waits for them.
 
         Args:
-            status: the leader's wait status.
+            status: the wait status of the main process.
 
         Returns:
             whether `finish` is called later, from here.
         """
-        config = hooks.process.config
-        instruction = self.tracker.instruction(hooks.namespec)
-        is_stopping = hooks.process.state == ProcessStates.STOPPING
-        if not self._must_end_group(hooks, status):
+        main_exit = _main_exit(hooks, status)
+        descendants = self._families.get(hooks) or self._descendants_of(hooks, pid)
+        if not descendants.stop(main_exit):
             return False
 
-        group = self._families.get(hooks) or ProcessGroup(pid)
-        owns_descendants = self._is_checked(hooks) or self._is_self_fenced(hooks.namespec)
-        if owns_descendants and (pipes := _pipes_in_use(hooks.process)):
-            self._add_descendants(group, pipes)
-        if not group.exists():
-            return False
-
-        # With only `killasgroup`, the rest gets no signal before SIGKILL, as in plain Supervisor.
-        if owns_descendants or instruction.is_service or config.stopasgroup:
-            has_signalled_group = is_stopping and config.stopasgroup  # Supervisor has done that
-            group.send(config.stopsignal, skips_group=has_signalled_group)
-
-        if is_stopping:
-            kill_s = hooks.stopped_s + config.stopwaitsecs
-            self._await_remainder(_Remainder(hooks.namespec, group, kill_s, finish))
+        wait_s = hooks.process.config.stopwaitsecs
+        if main_exit is MainExit.STOPPED:
+            remainder = _Remainder(hooks.namespec, descendants, hooks.stopped_s + wait_s, finish)
         else:
-            kill_s = time.monotonic() + config.stopwaitsecs
-            self._await_remainder(_Remainder(hooks.namespec, group, kill_s))
-        return is_stopping
+            remainder = _Remainder(hooks.namespec, descendants, time.monotonic() + wait_s)
+        self._await_remainder(remainder)
+        return remainder.finish is not None
 
-    def _must_end_group(self, hooks: ProcessHooks, status: int) -> bool:
-        """Return whether the rest of a process group must end, after its leader has exited."""
-        instruction = self.tracker.instruction(hooks.namespec)
-        is_checked = self._is_checked(hooks)
-        is_expected = hooks.is_expected(status)
-        # `stopasgroup` implies `killasgroup`.
-        owns_group = is_checked or (instruction.is_managed and hooks.process.config.killasgroup)
+    def _descendants_of(self, hooks: ProcessHooks, pid: int) -> Descendants:
+        main = hooks.pid_entry(pid, self.tracker.run(hooks.namespec))
+        return Descendants(main, self.tracker.instruction(hooks.namespec), self._scan)
 
-        # Any other program, such as an unmanaged one, behaves as under plain Supervisor.
-        if not (owns_group or instruction.is_service or self._is_self_fenced(hooks.namespec)):
-            return False
-
-        # A stop of `sh -c` ends only the shell. After a drain, its child would run twice.
-        if hooks.process.state == ProcessStates.STOPPING:
-            return True
-
-        # After a crash, the rest could run beside a replacement.
-        if not is_expected and status != UNKNOWN_STATUS:
-            return True
-
-        # A worker exits after some tasks and is restarted. Its children may finish those tasks.
-        if is_expected and hooks.autorestarts(is_expected) and not owns_group:
-            return False
-
-        # Any other exit of a program that must keep running counts as a crash.
-        if instruction.keeps_running:
-            return True
-
-        # Otherwise the rest is left alone: an init job may have started a daemon on purpose. The
-        # exception is an adopted process with checks, whose exit status is unknown. It may have
-        # crashed, and its old workers could hold the port or pass the next process's checks.
-        return is_checked and hooks.is_adopted
+    def _scan(self) -> ProcessTree:
+        self._tree = self._tree or ProcessTree()
+        return self._tree
 
     def _await_remainder(self, remainder: _Remainder) -> None:
         self._remainders.append(remainder)
         if len(self._remainders) == 1:
             self._schedule_poll()
 
-    def _is_checked(self, hooks: ProcessHooks) -> bool:
-        """Return whether a process has health checks, or its descendants are being stopped."""
-        return self.tracker.instruction(hooks.namespec).has_checks or hooks in self._families
-
     def _is_self_fenced(self, namespec: str) -> bool:
         run = self.tracker.run(namespec)
         return run is not None and run.self_fence_s > 0
 
-    def _record_family(self, hooks: ProcessHooks) -> None:
+    def _record_family(self, hooks: ProcessHooks, *, is_unhealthy: bool = False) -> None:
         """Find a process's descendants before it is stopped, while it is still their ancestor."""
-        self._families[hooks] = ProcessGroup(hooks.process.pid)
-        self._add_descendants(self._families[hooks])
-        hooks.descendants = self._families[hooks].descendants
+        self._families[hooks] = self._descendants_of(hooks, hooks.process.pid)
+        hooks.descendants = self._families[hooks].record(is_unhealthy=is_unhealthy)
 
     def _has_remainder(self, namespec: str) -> bool:
         return any(remainder.namespec == namespec for remainder in self._remainders)
 
-    def _add_descendants(self, group: ProcessGroup, pipes: Collection[int] = ()) -> None:
-        with suppress(OSError):  # without /proc, the group itself can still be signalled
-            self._tree = self._tree or ProcessTree()
-            group.add_descendants(self._tree, pipes)
-
     def _kill(self, remainder: _Remainder) -> None:
-        if remainder.group.descendants:
-            self._add_descendants(remainder.group)  # it may have forked since the stop began
         self._guard.log("warn", f"killing the remaining processes of {remainder.namespec}")
-        remainder.group.send(signal.SIGKILL)
+        remainder.descendants.kill()
         remainder.kill_s = time.monotonic() + KILL_REPEAT_S
 
     def _poll_remainders(self) -> None:
         for remainder in list(self._remainders):
-            if remainder.group.has_members():
+            if remainder.descendants.are_running():
                 if time.monotonic() >= remainder.kill_s:
                     self._kill(remainder)
                 continue

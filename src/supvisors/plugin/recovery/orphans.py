@@ -20,14 +20,14 @@ from supervisor.options import EventListenerConfig, ProcessConfig, ProcessGroupC
 from supervisor.process import Subprocess
 from supervisor.states import ProcessStates
 
-from supvisors.domain.runs import ACTIVE_PHASES, BY_NOTHING, CauseCode, Phase, ProcessCause, Run
+from supvisors.domain.runs import ACTIVE_PHASES, BY_NOTHING, CauseCode, Phase, ProcessCause
 from supvisors.plugin.config.own_instance import own_instance
 from supvisors.plugin.control.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_programs.agent_program import is_agent, is_own_program
 from supvisors.plugin.recovery.pid_table import PidTable
 from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
-from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
+from supvisors.supervision.pid_table import PidEntry, boot_ns
 from supvisors.supervision.runs.tracker import RunTracker
 
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ class Takeover:
         for process, entry in self._adopted:
             hooks = hooks_of(process)
             assert hooks is not None, "hooks are installed before exits are watched"
-            hooks.note_survival(boot_ns(entry.started), entry.cause)
+            hooks.note_survival(entry)
             self._watch_exit(entry, functools.partial(self._on_exit, process, entry))
             if not self._tracker.is_active(entry.namespec):
                 with hooks.causes.attributed_to(entry.cause if entry.stopping else BY_NOTHING):
@@ -155,10 +155,16 @@ class Takeover:
 
         if state not in (ProcessStates.STARTING, ProcessStates.RUNNING, ProcessStates.STOPPING):
             self._table.change(lambda table: table.remove(process.pid))
-        elif (started := start_time(process.pid)) is not None:
-            stopping = state == ProcessStates.STOPPING
-            entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
-            entry = replace(entry, killasgroup=entry.killasgroup or has_checks)
+            return
+
+        entry = hooks.pid_entry(process.pid, self._tracker.run(hooks.namespec))
+        entry = replace(
+            entry,
+            killasgroup=entry.killasgroup or has_checks,
+            is_tied=is_own_program(process) or isinstance(process.config, EventListenerConfig),
+            stopping=state == ProcessStates.STOPPING,
+        )
+        if entry.started:
             self._table.change(lambda table: table.add(entry))
 
     # --- one survivor ----------------------------------------------------------------------
@@ -286,25 +292,6 @@ class _ExitWatcher(ReadDispatcher):
 
     def handle_error(self) -> None:
         self._guard.report("Orphans")
-
-
-def _entry(hooks: ProcessHooks, started: int, stopping: bool, run: Run | None) -> PidEntry:
-    config = hooks.process.config
-    return PidEntry(
-        group=hooks.group,
-        name=hooks.name,
-        pid=hooks.process.pid,
-        started=started,
-        stopsignal=int(config.stopsignal),
-        stopwaitsecs=int(config.stopwaitsecs),
-        stopasgroup=bool(config.stopasgroup),
-        killasgroup=bool(config.killasgroup),
-        is_tied=is_own_program(hooks.process) or isinstance(config, EventListenerConfig),
-        stopping=stopping,
-        run=run,
-        descendants=hooks.descendants,
-        cause=hooks.causes.cause,
-    )
 
 
 def _stray_config(supervisord: Supervisor, entry: PidEntry) -> ProcessConfig:

@@ -1,0 +1,130 @@
+"""Decides which of a program's other processes end with its main process, and ends them.
+
+The plugin applies this policy while supervisord works. The agent applies it while supervisord hangs
+(`supervisord_watch.py`) and after its death (`orphan_keeper.py`). Only the fence guard does not use
+it, because that must work when all of these have failed.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+from enum import Enum, auto
+
+from supvisors.domain.runs import Instruction
+from supvisors.supervision.pid_table import PidEntry
+from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.process_tree import ProcessTree
+
+
+class MainExit(Enum):
+    """Why the main process of a program has exited."""
+
+    STOPPED = auto()
+    CRASHED = auto()
+    #: With an expected exit code, after which `autorestart` starts it again.
+    RECYCLED = auto()
+    #: With an expected exit code, and without `autorestart`.
+    FINISHED = auto()
+    #: It has outlived its supervisord, so its exit status is not available.
+    UNKNOWN = auto()
+
+
+class Descendants:
+    """The processes that one main process has created. No method blocks or raises `OSError`.
+
+    Call `record` before a stop, `stop` once the main process has exited, and `kill` after
+    `stopwaitsecs`.
+
+    Args:
+        scan: returns a current list of this machine's processes, or raises `OSError`.
+    """
+
+    def __init__(
+        self,
+        main: PidEntry,
+        instruction: Instruction,
+        scan: Callable[[], ProcessTree] = ProcessTree,
+    ) -> None:
+        self._main = main
+        self._instruction = instruction
+        self._scan = scan
+        self._processes = ProcessGroup(main.pid, main.descendants)
+        self._is_self_fenced = main.run is not None and main.run.self_fence_s > 0
+
+        # Health checks test all of a program's processes, and no part of a program with
+        # `self_fence` may run twice. Any other program may keep a daemon in another group.
+        self._includes_other_groups = instruction.has_checks or self._is_self_fenced
+
+    def must_end(self, main_exit: MainExit) -> bool:
+        """Return whether the descendants end after the main process has exited in this way."""
+        instruction = self._instruction
+        # `stopasgroup` implies `killasgroup`.
+        owns_group = instruction.has_checks or (instruction.is_managed and self._main.killasgroup)
+
+        # Any other program, such as an unmanaged one, behaves as under plain Supervisor.
+        if not (owns_group or instruction.is_service or self._is_self_fenced):
+            return False
+
+        # A stop of `sh -c` ends only the shell. After a drain or a crash, its child would run
+        # beside the replacement.
+        if main_exit in (MainExit.STOPPED, MainExit.CRASHED):
+            return True
+
+        # A worker exits after some tasks and is restarted. Its children may finish those tasks.
+        if main_exit is MainExit.RECYCLED and not owns_group:
+            return False
+
+        # Any other exit of a program that must keep running counts as a crash.
+        if instruction.keeps_running:
+            return True
+
+        # It may have crashed, and old workers could hold the port or pass the next checks.
+        if main_exit is MainExit.UNKNOWN:
+            return self._includes_other_groups
+
+        # An init job may have started a daemon on purpose.
+        return False
+
+    def record(self, *, is_unhealthy: bool = False) -> tuple[tuple[int, int], ...]:
+        """Find the descendants before a stop, and return them for `PidEntry.descendants`.
+
+        One that has left the group and closed its standard streams cannot be found later. It may
+        survive an ordinary stop, but not the stop of a program that hangs or has `self_fence`.
+        """
+        if is_unhealthy or self._is_self_fenced:
+            self._search()
+        return self._processes.descendants
+
+    def stop(self, main_exit: MainExit) -> bool:
+        """Send the stop signal to those that must end, and return whether there are any."""
+        main = self._main
+        if not self.must_end(main_exit):
+            return False
+
+        if main.pipes or self._processes.exists():
+            self._search()
+        if not self._processes.exists():
+            return False
+
+        # With only `killasgroup`, they get no signal before SIGKILL, as in plain Supervisor.
+        if self._includes_other_groups or self._instruction.is_service or main.stopasgroup:
+            has_signalled_group = main_exit is MainExit.STOPPED and main.stopasgroup
+            self._processes.send(main.stopsignal, skips_group=has_signalled_group)
+        return True
+
+    def kill(self) -> None:
+        """Send SIGKILL to all, including those that were forked since the stop began."""
+        self._search()
+        self._processes.send(signal.SIGKILL)
+
+    def are_running(self) -> bool:
+        """Return whether one of them is left that this user may signal."""
+        return self._processes.has_members()
+
+    def _search(self) -> None:
+        if not self._includes_other_groups:
+            return
+        with suppress(OSError):  # without /proc, the group itself can still be signalled
+            self._processes.add_descendants(self._scan(), self._main.pipes)
