@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from supvisors.core.orchestration.cleanup import MISSING_S
 from supvisors.domain.deployments import DeploymentState, StepState
 from tests.support.checker.history import NEVER
 from tests.support.sim.deployment_scenarios import (
@@ -65,6 +66,11 @@ def test_good_release_reaches_all_hosts_without_a_move() -> None:
     _, first, second = (load for load in world.history.loads if load.release == 2)
     assert second.at_s < first.at_s + 0.1
     assert world.history.deployments[0].ended_s < first.at_s + 2.0
+
+
+def test_records_outlast_the_cleanup_of_removed_programs() -> None:
+    world = play(Script(defect="cannot start", healed_s=1.5 * MISSING_S), REVERTED)
+    assert reported(world) == ["alpha", "beta", "gamma"]
 
 
 def test_host_that_misses_a_release_is_reported() -> None:

@@ -13,11 +13,13 @@ from typing import Final
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.slots import application_of
 from supvisors.core.protocol.records import (
+    ApplicationRecord,
     Assignment,
     ClusterRecord,
     Deletion,
     DesiredState,
     Key,
+    ReleaseMark,
     TableRecord,
     is_pattern_scope,
 )
@@ -28,6 +30,9 @@ from supvisors.core.shared import Shared
 MISSING_S: Final = 120.0
 #: The time between two searches, each of which reads the whole table.
 PERIOD_S: Final = 15.0
+
+#: The records whose key names a program or an application. That of a deployment has its number.
+_OF_PROGRAMS: Final = (DesiredState, Assignment, ApplicationRecord, ReleaseMark)
 
 
 class Cleanup:
@@ -70,7 +75,8 @@ class Cleanup:
         # The rules expect an application that they name to return, so its stops must hold.
         awaited = set(self._processes.rules.applications) - present
 
-        keys = (record.key for record in table if not _is_needed(record, present))
+        named = (record for record in table if isinstance(record, _OF_PROGRAMS))
+        keys = (record.key for record in named if not _is_needed(record, present))
         for key in self._expired(keys, awaited, MISSING_S):
             record = table.get(key)
             if isinstance(record, DesiredState):
