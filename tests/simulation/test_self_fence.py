@@ -142,3 +142,16 @@ def test_overlapping_faults_never_give_two_copies(topology: Topology, seed: int)
         faults.append(Fault(rng.uniform(25.0, 90.0), kind, hosts, rng.uniform(1.0, 50.0)))
     outcome = run_world(cluster(topology, host, *faults, seed=seed))
     assert not outcome.failures, outcome
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("late_s", [0.0, 0.5, 1.0, 2.0])
+@pytest.mark.parametrize(
+    ("topology", "host"), [(MESH, "alpha"), (MESH, "gamma"), (STAR, "delta"), (NATS, "delta")]
+)
+def test_program_returns_to_its_host_after_the_reboot_of_a_switch(
+    topology: Topology, host: str, late_s: float
+) -> None:
+    names = NAMES[: 3 if topology is MESH else 4]
+    faults = (Fault(12.0, "cut off", (name,), 25.0 + late_s * (name == host)) for name in names)
+    assert endings(cluster(topology, host, *faults)) == [(host, Ending.FENCED), (host, None)]

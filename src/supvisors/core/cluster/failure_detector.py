@@ -120,6 +120,11 @@ class FailureDetector:
 
     # --- checks before acting --------------------------------------------------------------
 
+    @property
+    def quorum_since_s(self) -> float | None:
+        """When this agent last gained a quorum, or None while it has none."""
+        return self._quorum_s
+
     def is_certain(self, peer: Address) -> bool:
         """Return whether there is no sign that a host is still alive.
 

@@ -73,6 +73,7 @@ class Slots:
         self._clock = shared.clock
         self._table = coordinator.table
         self._directors = coordinator.directors
+        self._detector = coordinator.detector
         self._desired = desired
         self._starting = starting
         self._conciliation = conciliation
@@ -108,6 +109,7 @@ class Slots:
             self._conciliation,
             self.inherited_s,
             self.rules_at,
+            self._detector.quorum_since_s,
         )
 
     def record(self, application: str) -> ApplicationRecord:

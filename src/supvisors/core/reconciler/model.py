@@ -123,6 +123,7 @@ class Cluster:
         conciliation_strategy: None if the option is not set.
         rules_at: the timestamp of the stored rules, or 0. Earlier failures have a lower `ended_at`.
         inherited_s: no permit of an earlier master began later. None unless the caller is master.
+        quorum_since_s: when the caller last gained a quorum, or None while it has none.
     """
 
     hosts: Mapping[str, Host]
@@ -136,6 +137,7 @@ class Cluster:
     conciliation_strategy: ConciliationStrategy | None = None
     inherited_s: float | None = None
     rules_at: int = 0
+    quorum_since_s: float | None = None
 
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""

@@ -21,6 +21,8 @@ from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 #: How much longer than `stopwaitsecs` other programs wait for a stop.
 STOP_MARGIN_S: Final = 10.0
+#: How long after a loss of the quorum a fenced program waits for its host, unless that is lost.
+RECONNECT_WAIT_S: Final = 10.0
 
 
 def is_same_run(one: RunRecord, other: RunRecord) -> bool:
@@ -121,7 +123,7 @@ def has_crashed(run: RunRecord) -> bool:
 
 
 def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
-    """Return the monotonic time by which a silent host has certainly stopped a program.
+    """Return the monotonic time from which a self-fenced run on a silent host counts as ended.
 
     A host stops a program that has `self_fence` when it loses contact with the master. The result
     is None for other programs, if the host reports, and if the caller is not the master.
@@ -135,7 +137,13 @@ def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
 
     # The last permit came either from this master or from an earlier one.
     renewed_s = max(host.renewed_s, cluster.inherited_s)
-    return renewed_s + run.fence_wait_s
+    expired_s = renewed_s + run.fence_wait_s
+    if host.is_gone or cluster.quorum_since_s is None:
+        return expired_s
+
+    # After the reboot of a switch, all permits have expired, and the hosts reconnect one by one.
+    # The first two can elect a master just before the one with the application's data is back.
+    return max(expired_s, cluster.quorum_since_s + RECONNECT_WAIT_S)
 
 
 # --- the status of runs that are stopping --------------------------------------------------
