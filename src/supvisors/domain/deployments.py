@@ -145,6 +145,7 @@ class StepReport:
         restarts: while PENDING, the processes that loading would restart or test.
         failing: those of `restarts` that do not work now.
         added: while PENDING, the processes that loading would add.
+        stops: while PENDING, the running processes that loading would remove.
         has_init_jobs: while PENDING, loading would repeat an init job.
         is_active: while PENDING, a process of the changed groups runs on the host.
         tested, untested: the changed programs that have run on this host, and those that have not.
@@ -161,6 +162,7 @@ class StepReport:
     restarts: tuple[str, ...] = ()
     failing: tuple[str, ...] = ()
     added: tuple[str, ...] = ()
+    stops: tuple[str, ...] = ()
     has_init_jobs: bool = False
     is_active: bool = False
     tested: tuple[str, ...] = ()

@@ -299,10 +299,19 @@ class SupervisorActions:
         self._tracker.health.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
 
     def _record_evidence(
-        self, namespec: str, execution: object, awaited: str, has_skipped: bool = False
+        self,
+        namespec: str,
+        execution: object,
+        awaited: str,
+        has_skipped: bool = False,
+        error: str = "",
     ) -> None:
         self._tracker.health.record_evidence(
-            namespec, execution_from_json(execution), str(awaited), has_skipped=bool(has_skipped)
+            namespec,
+            execution_from_json(execution),
+            str(awaited),
+            has_skipped=bool(has_skipped),
+            error=str(error),
         )
 
     def _restart_unhealthy(

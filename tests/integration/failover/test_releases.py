@@ -693,3 +693,62 @@ def test_a_new_application_starts_on_its_preferred_host(tmp_path: Path) -> None:
             shop.update()
             shop.wait_starts(1)
             assert shop.starts() == [f"start on_{first} v1 {first}"]
+
+
+def service(name: str, version: str, *options: str) -> str:
+    """Return a section for a group of its own, which becomes ready once it has logged its start."""
+    lines = ("failover = together", "readiness = log=listening", *options, "")
+    return section(name, version) + "\n".join(lines)
+
+
+def test_a_renamed_program_stops_first_and_a_new_client_follows_its_store(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web") as shop:
+        shop.write(other=service("old", "v1"))
+        shop.update()
+        shop.run("move", "old", "gamma")
+
+        shop.write(web="v2", other=service("store", "v1"))
+        shop.update()
+        assert shop.journal()[:2] == ["end old v1 gamma", "start store v1 gamma"]
+
+        client = service("client", "v1", "requires = store")
+        shop.write(web="v3", other=service("store", "v2") + client)
+        shop.update()
+        assert shop.starts()[0] == "start store v2 gamma"
+
+
+def test_the_removal_of_a_store_is_reverted_if_it_takes_a_client_down(tmp_path: Path) -> None:
+    client = service("client", "v1", "requires = store", "autorestart = true")
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(other=service("store", "v1") + client)
+        shop.update()
+        client_pid = shop.hosts.by_name["alpha"].info("client")["pid"]
+
+        # The stop of web holds the update until the client has crashed.
+        (tmp_path / "web.busy").touch()
+        shop.write(web="v2", other=client)
+        with shop.running(*UPDATE, "0", "--timeout", "15"):
+            shop.wait("stopping web v1 alpha")
+            os.kill(client_pid, signal.SIGKILL)
+            (tmp_path / "web.busy").unlink()
+            shop.wait_result("reverted")
+
+        assert_mentions(shop.record()["reason"], "client:client", "requires")
+        shop.wait("start client v1 alpha")
+        assert shop.starts().index("start store v1 alpha") < shop.starts().index(
+            "start client v1 alpha"
+        )
+
+
+def test_a_mistyped_liveness_command_fails_with_and_without_a_restart(tmp_path: Path) -> None:
+    def cache(version: str, command: str) -> str:
+        check = f"[supvisors_check:alive]\ncommand = {command}\nallow_root = true\n"
+        return check + service("cache", version, "liveness = exec=alive period=1")
+
+    with open_shop(tmp_path, "db", count=1) as shop:
+        shop.write(other=cache("v1", "/bin/true"))
+        shop.update()
+        for version in "v1", "v2":
+            shop.write(other=cache(version, "/bin/ture"))
+            assert_mentions(shop.update(status=1), "cache:cache", "cannot run", "was reverted")
+            assert not shop.record()["hosts"][0]["detail"], "the previous check works again"

@@ -118,7 +118,11 @@ _BAD: Final = replace(_GOOD, defect="crashes soon")
 
 #: The failure, the script, and the attribute that is replaced, with its value.
 DEPLOYMENT_PATCHES: Final = {
-    "ignores-failures": ("deployment/bad-release-succeeded", _BAD, (Trial, "_judge", _do_nothing)),
+    "ignores-failures": (
+        "deployment/bad-release-succeeded",
+        _BAD,
+        (Trial, "_include", _do_nothing),
+    ),
     "skips-the-healthy-time": (
         "deployment/too-early",
         _GOOD,

@@ -174,6 +174,8 @@ class Monitor:
         self._awaited: list[str] = []
         #: One of them could not be attempted, and is no longer awaited.
         self._has_skipped_check = False
+        #: Why the awaited liveness check has a command that cannot run, or ''.
+        self._command_error = ""
         self._has_new_evidence = asyncio.Event()
         self._began_s = now_s()
 
@@ -323,6 +325,7 @@ class Monitor:
                 execution=self.run.execution_id,
                 awaited=awaited,
                 has_skipped=self._has_skipped_check,
+                error=self._command_error if "liveness" in self._awaited else "",
             )
             if not awaited:
                 return
@@ -467,7 +470,7 @@ class Monitor:
                 failure = await self._attempt("liveness", check)
             except AttemptError as error:
                 self._counts.skip("liveness")
-                await self._handle_impossible_attempt(check, error)
+                self._handle_impossible_attempt(check, error)
                 continue
 
             if failure:
@@ -483,11 +486,12 @@ class Monitor:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
                 await self._count("liveness", reason, began_s)
 
-    async def _handle_impossible_attempt(self, check: Check, error: AttemptError) -> None:
-        """Fail the test of a liveness check whose command does not exist, as after a typo."""
-        if self._facts.is_on_test and isinstance(error, _InvalidCommandError):
-            reason = self._reason("liveness", check, f"cannot run: {error.notice.title}")
-            await self._report(CheckOutcome.FAILED, reason)
+    def _handle_impossible_attempt(self, check: Check, error: AttemptError) -> None:
+        """Fail a deployment if a liveness command does not exist, as after a typing error."""
+        if isinstance(error, _InvalidCommandError):
+            result = f"cannot run: {error.notice.title}"
+            self._command_error = self._reason("liveness", check, result)
+            self._has_new_evidence.set()
         else:
             self._stop_awaiting("liveness", is_skipped=True)
 

@@ -33,7 +33,12 @@ from supvisors.text.plain_text import printable
 
 _KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
 #: The warnings that the result of a deployment repeats, because they may be its consequence.
-_STANDBY_WARNINGS: Final = ("host_outdated", "host_unfit", "floating_address_taken")
+_RELATED_WARNINGS: Final = (
+    "host_outdated",
+    "host_unfit",
+    "floating_address_taken",
+    "requirement_unknown",
+)
 
 
 def update(
@@ -236,7 +241,7 @@ def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -
 
     # Otherwise the result names them, if the deployment has left them outdated.
     if not any(each["definitions"] for each in preview["hosts"].values()):
-        _print_standby_warnings(agent, _print_line)
+        _print_related_warnings(agent, _print_line)
 
 
 def _change_lines(changes: RereadBody) -> Iterator[str]:
@@ -262,14 +267,14 @@ def _report_success(agent: AgentClient, record: DeploymentBody, log: Callable[[s
             "finished. Hint: see 'supvisors status'; a new notify, watchdog or log check is first "
             "tested by a restart"
         )
-    _print_standby_warnings(agent, log)
+    _print_related_warnings(agent, log)
 
 
-def _print_standby_warnings(agent: AgentClient, log: Callable[[str], None]) -> None:
+def _print_related_warnings(agent: AgentClient, log: Callable[[str], None]) -> None:
     with suppress(CommandError):  # it must not change the exit status
         summary = agent.get_summary()
         for text, details in zip(summary["warnings"], summary["warning_details"], strict=False):
-            if details["code"] in _STANDBY_WARNINGS:
+            if details["code"] in _RELATED_WARNINGS:
                 log(f"warning: {text}")
 
 

@@ -135,7 +135,12 @@ class RequirementTracker:
         address = self._addresses.get(replica)
 
         processes = {}
-        exists = process is not None and (not replica or address in process.infos)
+        if replica:
+            exists = process is not None and address in process.infos
+        else:
+            # An update that removes a store drops its rules first. Its stop is then reported for
+            # the slot of its host, so the former single slot would stay met for ever.
+            exists = process is not None and process.managed and process.rule.single
         if process is not None and exists:
             hosts = process.alive if address is None else [address]
             processes = {a.name: self._on_host(process, a) for a in hosts if _is_awake(process, a)}

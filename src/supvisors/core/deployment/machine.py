@@ -51,8 +51,8 @@ class Observation:
         away: by host, why it cannot take part, such as "it is down".
         replicating: the pending hosts on which a program that the release adds would start.
         preferred: the pending hosts that are the first choice of a new single-instance program.
-        dependent: the pending hosts that restart a program which needs one that another pending
-            host restarts.
+        dependent: the pending hosts that restart or add a program which needs one that another
+            pending host restarts.
         lacking_rules: the hosts that do not use the release's rules yet.
         with_release: the hosts that report the end of a failed deployment, and still have the
             release's definitions loaded.
@@ -60,7 +60,8 @@ class Observation:
             program of the changed groups, otherwise ''.
         unreachable_active_host: a phrase such as "a response from beta, which has shop:web" while a
             program of these groups stays on a host that is away but not lost, otherwise ''.
-        down: describes a program of these groups that is down and was not before, or is ''.
+        down: describes a program that is down and was not before, or is ''. It belongs to these
+            groups, or requires one of them.
         unmet: describes a working program that could not start again after a restart, or is ''.
         unchanged_s: for how long neither the deployment nor a step has changed its state.
     """
@@ -241,21 +242,23 @@ def _is_idle(host: str, seen: Observation) -> bool:
 
 
 def _next_batch(pending: list[HostStep], at_a_time: int, seen: Observation) -> list[HostStep]:
-    """Return the pending hosts that load the release next.
-
-    Init jobs come first, because later programs may run on other hosts. A store precedes its
-    clients, because a new worker that exits when the store restarts would fail its test. Broken
-    hosts precede the others, so that a failure costs no copy that works. The standbys are last, so
-    that they can take over with the previous release for as long as possible.
-    """
+    """Return the pending hosts that load the release next."""
 
     def rank(step: HostStep) -> tuple[bool, ...]:
         report = seen.reports[step.host]
+        may_rename = bool(report.stops and report.added)
         return (
-            not report.has_init_jobs,
-            not report.restarts,
+            not (report.restarts or may_rename),
+            # A store precedes its clients. A new worker that exits when the store restarts would
+            # fail its test.
             step.host in seen.dependent,
+            # The programs that follow a migration may run on other hosts.
+            not report.has_init_jobs,
+            # Any other host would start a renamed scheduler while the old one still runs here.
+            not may_rename,
+            # A failure on a broken host costs no copy that works.
             not report.failing,
+            # The standbys can take over with the previous release for as long as possible.
             _is_idle(step.host, seen),
         )
 

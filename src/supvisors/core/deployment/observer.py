@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from typing import Final
 
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots
+from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.protocol.records import CauseKind, Deployment, HostStep
-from supvisors.core.reconciler.model import FAILURES, Reason, SlotOutcome, State
+from supvisors.core.reconciler.model import FAILURES, OWN_FAILURES, Reason, SlotOutcome, State
 from supvisors.core.shared import Shared
 from supvisors.domain.deployments import StepReport
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
@@ -18,6 +18,8 @@ _STARTING: Final = frozenset({State.WAITING, State.STARTABLE, State.STARTING})
 _PREVENTED: Final = frozenset({State.BLOCKED, State.UNSCHEDULABLE})
 #: The starts that go on in any healthy application, such as that of a worker with a job limit.
 _ROUTINE_STARTS: Final = frozenset({CauseKind.AUTORESTART, CauseKind.SCHEDULE})
+#: The failures of a client that the program which it requires may have caused.
+_CLIENT_FAILURES: Final = OWN_FAILURES | {Reason.REQUIREMENT}
 
 
 def _is_due_to_start(outcome: SlotOutcome) -> bool:
@@ -86,7 +88,7 @@ class ProgramObserver:
         return preferred
 
     def dependent_hosts(self, reports: Mapping[str, StepReport]) -> set[str]:
-        """Return the hosts that restart a program which needs one that only other hosts restart.
+        """Return the hosts that restart or add a program which needs one that others restart.
 
         Args:
             reports: those of the hosts that have yet to load the release.
@@ -106,8 +108,9 @@ class ProgramObserver:
                 by_name[group].add(host)
                 by_step[group][rule.start_sequence].add(host)
 
+        additions = [(host, name) for host, each in reports.items() for name in each.added]
         dependent = set()
-        for host, namespec in restarts:
+        for host, namespec in (*restarts, *additions):
             rule = self._processes.program_rule(namespec)
             group = namespec.partition(":")[0]
             needed = [by_name[group + e if e.startswith(":") else e] for e in rule.requires]
@@ -170,6 +173,11 @@ class ProgramObserver:
         for outcome in self._outcomes(groups):
             if _is_due_to_start(outcome) and not outcome.slot.rule.required:
                 names.add(outcome.slot.namespec)
+
+        # A client in a crash loop may be between two crashes at this moment.
+        for outcome in self._clients_of(groups):
+            if not outcome.is_healthy or outcome.status.state in FAILURES:
+                names.add(outcome.slot.namespec)
         return tuple(sorted(names))
 
     def newly_down(self, deployment: Deployment) -> str:
@@ -181,7 +189,30 @@ class ProgramObserver:
             is_missed = slot.rule.required or slot.run is not None
             if is_missed and slot.namespec not in deployment.were_down:
                 return f"{slot.namespec} is down after the update"
+
+        # A store has got another port, or was removed, and an unchanged worker cannot reach it.
+        for outcome in self._clients_of(deployment.groups):
+            status = outcome.status
+            name = outcome.slot.namespec
+            has_failed = status.state in FAILURES and status.reason in _CLIENT_FAILURES
+            if has_failed and name not in deployment.were_down:
+                return f"{name} is down after the update of a program that it requires"
         return ""
+
+    def _clients_of(self, groups: Collection[str]) -> Iterator[SlotOutcome]:
+        """Yield the services of other groups that require one of these groups or of its programs.
+
+        Any other client would stay down after a reversal too, because nothing restarts it.
+        """
+        names: set[str] = set()
+        for entry, dependents in self._control_loop.requirements.index.dependents.items():
+            if application_of(entry) in groups:
+                names.update(name for name in dependents if application_of(name) not in groups)
+
+        for name in sorted(names):
+            for outcome in self._control_loop.of_program(name).values():
+                if outcome.slot.rule.is_service and not outcome.slot.rule.schedule:
+                    yield outcome
 
     def unmet(self, reports: Mapping[str, StepReport]) -> str:
         """Describe a working program that `requires` would keep from starting again, or return ''.

@@ -664,7 +664,8 @@ class Deployment:
         replaces: the number of the unfinished deployment that it has replaced, or 0.
         previous_rules: the sections that its reversal restores, in the order in which it does so.
             Each is encoded like `RulesRecord.sections`, and may contain secrets.
-        were_down: the programs of `groups` that were down when it began, or optional and starting.
+        were_down: the programs of `groups` that were down when it began, or optional and starting,
+            and those that require one of `groups` and did not work then.
         waiting_for: why the next hosts do not begin, or ''.
         is_overdue: `timeout_s` has expired during a stop or an init job, which it awaits.
         reason, failed_on: why it has failed, and on which host. That is '' if no host is at fault.

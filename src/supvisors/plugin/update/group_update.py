@@ -344,12 +344,14 @@ class GroupUpdate:
         retested = [*self._loaded_early(), *(h for each in changes for h in each.rechecked)]
         affected.update(hooks for hooks in retested if self._tracker.is_active(hooks.namespec))
         affected.update(self._failing(retested))
+        removed = (hooks for each in changes for hooks in each.removed)
 
         return StepReport(
             StepState.PENDING,
             restarts=tuple(namespecs(affected)),
             failing=tuple(namespecs(self._failing(list(affected)))),
             added=tuple(name for each in changes for name in each.added),
+            stops=tuple(namespecs(hooks for hooks in removed if not hooks.is_stopped)),
             has_init_jobs=any(each.jobs for each in changes),
             is_active=not all(hooks.is_stopped for hooks in members),
         )

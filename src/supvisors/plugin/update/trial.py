@@ -1,4 +1,4 @@
-"""Judges the processes that a deployment has loaded, or whose checks it has changed."""
+"""Tests the processes that a deployment has loaded, or whose checks it has changed."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class _Subject:
 
     Attributes:
         crashes: those that preceded the trial.
-        has_only_new_checks: only its checks have changed, so it is judged by their results alone.
+        has_only_new_checks: only its checks have changed, so only their results apply.
         working_since_s: when it first worked, on the monotonic clock.
         has_passed: each of its checks has passed, or could not be attempted.
         has_skipped_check: the latter applies to one.
@@ -137,27 +137,27 @@ class Trial:
     # --- the processes ---------------------------------------------------------------------
 
     def add(self, loaded: Iterable[ProcessHooks], stopped: Iterable[ProcessHooks]) -> None:
-        """Judge the new processes of a group, which replace the ones that were stopped."""
+        """Test the new processes of a group, which replace the ones that were stopped."""
         working = (each for each in stopped if each.health.has_recovered(self._tracker.now_s()))
         self._uptimes_s |= {each.namespec: _run_time_s(each) for each in working}
 
         for hooks in loaded:
             self._log_starts |= {log: log.end() for log in hooks.logs.values()}
-            self._judge(hooks, _Subject())
+            self._include(hooks, _Subject())
 
     def watch(self, processes: Iterable[ProcessHooks]) -> None:
-        """Judge processes that were loaded earlier. Their past crashes may have been fixed."""
+        """Test processes that were loaded earlier. Their past crashes may have been fixed."""
         for hooks in processes:
-            self._judge(hooks, _Subject(crashes=hooks.health.crashes))
+            self._include(hooks, _Subject(crashes=hooks.health.crashes))
 
     def test(self, rechecked: Iterable[ProcessHooks]) -> None:
         """Test the new checks of processes that are not restarted."""
         for hooks in rechecked:
             self._on_test.add(hooks)
             self._tracker.health.begin_test(hooks.namespec)
-            self._judge(hooks, _Subject(has_only_new_checks=True))
+            self._include(hooks, _Subject(has_only_new_checks=True))
 
-    def _judge(self, hooks: ProcessHooks, subject: _Subject) -> None:
+    def _include(self, hooks: ProcessHooks, subject: _Subject) -> None:
         name = hooks.namespec
         if name in self._were_failing and not self._tracker.instruction(name).is_required:
             self._excused[hooks] = self._tracker.now_s()
@@ -190,7 +190,7 @@ class Trial:
             self.end_tests(group)
         return groups
 
-    # --- judging ---------------------------------------------------------------------------
+    # --- checking --------------------------------------------------------------------------
 
     def check(self) -> None:
         """Note what each process has shown since the last call, and set `failure` at the first."""
@@ -223,7 +223,9 @@ class Trial:
                 f"{name} has exited without an error; keep it in the foreground, or set "
                 "autorestart=false if it is a job"
             )
-        return condition(self._tracker, hooks).failed
+
+        now = condition(self._tracker, hooks)
+        return self._tracker.health.evidence(name).failure if now.is_working else now.failed
 
     def _has_quit(self, hooks: ProcessHooks) -> bool:
         """Return whether a server has completed, in less time than its predecessor had run."""

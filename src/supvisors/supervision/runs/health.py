@@ -185,13 +185,24 @@ class HealthTracker:
             self._restart_checks(program)
 
     def record_evidence(
-        self, namespec: str, execution: ExecutionId, awaited: str, *, has_skipped: bool = False
+        self,
+        namespec: str,
+        execution: ExecutionId,
+        awaited: str,
+        *,
+        has_skipped: bool = False,
+        error: str = "",
     ) -> None:
-        """Record which check a process has yet to pass, such as `liveness`, or with '' none."""
+        """Record which check a process has yet to pass, such as `liveness`, or with '' none.
+
+        Args:
+            error: why a check can never pass, although the process may be healthy.
+        """
         program = self._programs.get(namespec)
         if program.awaited_check and _checked_run(program, execution) is not None:
             program.awaited_check = awaited
             program.has_skipped_check = has_skipped
+            program.check_error = error[:ERROR_LENGTH_MAX]
 
     def evidence(self, namespec: str) -> CheckEvidence:
         """Return whether every check has passed since the spawn, or since `begin_test`.
@@ -212,6 +223,10 @@ class HealthTracker:
 
         if not self.has_passed(namespec, run):
             return CheckEvidence(pending=f"{namespec} to pass its readiness check")
+
+        # Until the agent has named the awaited check, an error belongs to the previous checks.
+        if program.check_error and program.awaited_check != ANY_CHECK:
+            return CheckEvidence(failure=f"{namespec} cannot be checked ({program.check_error})")
         if program.awaited_check:
             return CheckEvidence(pending=f"{namespec} to pass its {program.awaited_check} check")
         return CheckEvidence(has_skipped=program.has_skipped_check)

@@ -55,6 +55,7 @@ class Program:
         is_health_restarting: its unhealthy process is being stopped, and will be spawned again.
         awaited_check: a check that its current process has yet to pass for the first time, or ''.
         has_skipped_check: one that was awaited could not be attempted.
+        check_error: why one that is awaited can never pass, or ''.
         is_on_test: its checks have changed while it kept running, and are not confirmed yet.
         test_failure: why the checks on test have failed, or ''.
     """
@@ -79,6 +80,7 @@ class Program:
     is_health_restarting: bool = False
     awaited_check: str = ANY_CHECK
     has_skipped_check: bool = False
+    check_error: str = ""
     is_on_test: bool = False
     test_failure: str = ""
 

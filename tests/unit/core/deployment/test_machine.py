@@ -76,6 +76,11 @@ def test_the_host_of_a_store_comes_before_that_of_its_client() -> None:
     assert batches(reports, dependent={"client"}) == [["store"], ["client"], ["standby"]]
 
 
+def test_the_host_of_a_store_comes_before_a_migration_that_requires_it() -> None:
+    reports = {"web": SERVING, "job": replace(SERVING, has_init_jobs=True), "store": SERVING}
+    assert batches(reports, dependent={"web", "job"}) == [["store"], ["job"], ["web"]]
+
+
 def test_hosts_that_start_a_new_replica_are_no_standbys() -> None:
     reports = dict.fromkeys("abc", IDLE)
     assert batches(reports, 2, replicating=set("abc")) == [["a", "b"], ["c"]]
