@@ -181,7 +181,7 @@ def check_call(call: Call) -> None:
         )
     if call.action in ("restart", "shutdown") and call.leader is None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
-    if call.action in ("confirm", "renew") and call.leader is None:
+    if call.action in ("confirm", "renew", "self_fence") and call.leader is None:
         raise InvalidValueError("a call about a permit must come from the master")
     if call.action == "deploy" and call.leader is None:
         raise InvalidValueError("a step of an update must come from the master")
@@ -198,16 +198,17 @@ def check_call(call: Call) -> None:
 
 def _check_run_command(call: Call) -> None:
     if call.run is None:
-        if call.action == "cancel":
-            raise InvalidValueError("a call with the action 'cancel' must name a run")
+        if call.action in ("cancel", "self_fence"):
+            raise InvalidValueError(f"a call with the action '{call.action}' must name a run")
         return
-    if call.action not in ("start", "stop", "cancel"):
+    if call.action not in ("start", "stop", "cancel", "self_fence"):
         raise InvalidValueError(f"a call with the action '{call.action}' must not name a run")
     _check_namespec(call.namespec)  # the host repeats it in its report
     check_names("the incarnation of a run", call.run.incarnation)
     check_range(call.run.run_id, call.run.generation, call.run.round)
     check_range(call.run.failures, maximum=HOST_FAILURES_MAX)
     check_range(call.run.self_fence_s, maximum=SELF_FENCE_MAX_S)
+    check_range(call.run.fence_change, maximum=PUBLISHED_MAX)
 
 
 def _check_request(request: Request) -> None:
@@ -474,6 +475,7 @@ def _check_run(run: Run) -> None:
     check_names("the incarnation of a run", run.incarnation)
     check_range(run.run_id, run.generation, run.round, run.stopped_at)
     check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
+    check_range(run.fence_change, maximum=PUBLISHED_MAX)  # the master counts on from there
     check_range(run.execution, run.health_restarts, run.failures, run.silent_ms)
     check_texts(run.error, run.health_reason)
     if run.phase in CONCLUDED_PHASES:

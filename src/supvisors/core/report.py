@@ -437,10 +437,11 @@ class SelfReport:
         return findings
 
     def _notices(self, findings: Sequence[Finding]) -> tuple[Notice, ...]:
-        """Return the warnings of the findings, and those about unknown names in the rules."""
+        """Return the warnings of the findings, and those about rules that have no effect."""
         notices = [each.warning.about(each.subject) for each in findings if each.warning]
         if not self._directors.is_member:
             notices += self._orchestrator.slots.unknown_label_warnings()
+            notices += self._orchestrator.views.self_fence_warnings()
             notices += self._orchestrator.control_loop.requirements.unknown_entry_warnings()
         return tuple(notices)
 

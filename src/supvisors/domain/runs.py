@@ -305,8 +305,9 @@ class Run:
         silent_ms: for STOPPED_LOCALLY, how long the host had been out of contact at the stop.
         error: the explanation of the program's last failure on this host, until it is RUNNING
             again. It is only displayed.
-        self_fence_s: that of the start command. It never changes, so that the host and every master
-            agree on it whatever rules they have.
+        self_fence_s: that of the start command, or of the latest `self_fence` command. The host's
+            own rules never change it, because the master must know how long to wait.
+        fence_change: the number of that `self_fence` command, or 0.
         health: that of the current process. It is WAITING again after each automatic restart, and
             NONE between two processes and once the run begins to end. It is also NONE until the
             plugin has learned of the checks, so NONE never shows that `readiness` has passed.
@@ -348,6 +349,7 @@ class Run:
     was_unhealthy: bool = False
     silent_ms: int = 0
     disturbance: Disturbance = Disturbance.NONE
+    fence_change: int = 0
 
     @property
     def execution_id(self) -> ExecutionId:
@@ -390,9 +392,9 @@ class ProgramReport:
 
 @immutable
 class RunCommand:
-    """The run that a `start`, `cancel` or `stop` command refers to.
+    """The run that a `start`, `cancel`, `stop` or `self_fence` command refers to.
 
-    All three raise `highest_run_id` if they name the current incarnation, whether they have any
+    The first three raise `highest_run_id` if they name this incarnation, whether they have any
     other effect or not. `cancel` has no other effect. `stop` stops the run if it is still active.
     `start` begins it only if all of the following hold:
 
@@ -401,10 +403,12 @@ class RunCommand:
     - The program is not disabled, and `generation` exceeds `Instruction.stopped_at`.
     - If `self_fence_s` is above 0, it equals that of the instruction, and the host has a permit.
 
+    `self_fence` gives an active run another `self_fence_s`; see `Permit.may_change`.
     Commands may therefore be late, lost or repeated.
 
     Attributes:
         failures, disturbance: the initial values of these fields of `Run`.
+        fence_change: numbers the `self_fence` commands for the run, from 1.
     """
 
     incarnation: str
@@ -414,6 +418,7 @@ class RunCommand:
     self_fence_s: int = 0
     failures: int = 0
     disturbance: Disturbance = Disturbance.NONE
+    fence_change: int = 0
 
 
 @immutable

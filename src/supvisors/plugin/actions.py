@@ -81,6 +81,7 @@ class SupervisorActions:
             "start": self._start,
             "stop": self._stop,
             "cancel": self._cancel,
+            "self_fence": self._change_self_fence,
             "renew": self._renew,
             "signal": self._signal,
             "tail": self._tail,
@@ -185,6 +186,9 @@ class SupervisorActions:
 
     def _renew(self, since_s: float, until_ns: int) -> None:
         self._runs.fence_guards.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
+
+    def _change_self_fence(self, namespec: str, run: object) -> None:
+        self._runs.change_self_fence(self._hooks(namespec), command_from_json(run))
 
     def _cancel(self, namespec: str, run: object) -> None:
         self._tracker.cancel(namespec, command_from_json(run))

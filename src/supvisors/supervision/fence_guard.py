@@ -34,12 +34,13 @@ ARMED = b"armed"
 _SCAN_PERIOD_S = 0.5
 #: The last scan begins this long before the timer expires.
 _LAST_SCAN_S = 0.05
-_FORMAT = struct.Struct("Bdd")
+#: The program's number takes the place of padding, so a newer agent can renew an older guard.
+_FORMAT = struct.Struct("BIdd")
 _TIMER_ABSTIME = 1
 
 
 class Message(IntEnum):
-    """The kinds of datagram that a guard receives. Each has room for two numbers."""
+    """The kinds of datagram that a guard receives. Each has two values and a program's number."""
 
     #: Carries the arguments of `Permit.renew`.
     RENEW = 1
@@ -49,9 +50,11 @@ class Message(IntEnum):
     STOPPING = 3
     #: All runs have ended, so the guard exits without killing anything.
     RELEASE = 4
+    #: One program has got another `self_fence`, so this guard must no longer kill it.
+    REMOVE = 5
 
-    def encode(self, first: float = 0, second: float = 0) -> bytes:
-        return _FORMAT.pack(self, first, second)
+    def encode(self, first: float = 0, second: float = 0, *, program: int = 0) -> bytes:
+        return _FORMAT.pack(self, program, first, second)
 
 
 def socket_prefix(incarnation: str) -> str:
@@ -86,13 +89,21 @@ def killing_pipe(target: int) -> tuple[int, ...]:
     return pipe
 
 
+def close_harmlessly(pipe: tuple[int, ...]) -> None:
+    """Close a `killing_pipe` without killing its target."""
+    for end in pipe:
+        fcntl.fcntl(end, fcntl.F_SETFL, 0)
+    for end in pipe:
+        os.close(end)
+
+
 def now_s() -> float:
     """Return the time on the clock of permits, which keeps counting during a suspend."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-class _Programs:
-    """The processes that are killed when this process exits.
+class _Program:
+    """The processes of one program, which are killed when this process exits.
 
     A *target* is a PID, or the negated ID of a process group, as for kill(2).
     """
@@ -107,6 +118,7 @@ class _Programs:
         return bool(self._pipes)
 
     def add(self, pid: int, stop_signal: int, pipe: tuple[int, ...]) -> None:
+        close_harmlessly(self._pipes.get(-pid, ()))  # the plugin may have repeated a change
         self._pipes[-pid] = pipe
         self._stop_signals[pid] = stop_signal
         self._members.add(pid)
@@ -141,7 +153,7 @@ class _Programs:
         return pid in self._pipes or -_group_of(pid) in self._pipes
 
     def _target_of(self, pid: int) -> int:
-        """Return a descendant's group if that belongs to the programs, and otherwise its PID."""
+        """Return a descendant's group if that belongs to the program, and otherwise its PID."""
         # The session is read first, because a process can leave ours but never return to it.
         has_own_session = os.getsid(pid) != os.getsid(0)
         group_id = os.getpgid(pid)
@@ -166,8 +178,7 @@ class _Programs:
 
     def release(self) -> None:
         for pipe in self._pipes.values():
-            for end in pipe:
-                fcntl.fcntl(end, fcntl.F_SETFL, 0)
+            close_harmlessly(pipe)
 
 
 def send_signal(pid: int, signal_number: int) -> bool:
@@ -223,7 +234,8 @@ class _Guard:
         self._plugin = socket.socket(fileno=0)
         self._agent = socket.socket(fileno=1)
         self._supervisord_pid = os.getppid()
-        self._programs = _Programs()
+        #: By the number that the plugin has given each.
+        self._programs: dict[int, _Program] = {}
         self._is_stopping = False
         self._kill_at = _create_timer()
         self._kill_at(self._time_s(KILL_FACTOR))
@@ -234,7 +246,8 @@ class _Guard:
     def run(self) -> None:
         """Return when the programs must be killed, or when none is left and none can follow."""
         scan_s = 0.0
-        while self._programs or not (self._is_stopping or os.getppid() != self._supervisord_pid):
+        programs = self._programs.values()
+        while any(programs) or not (self._is_stopping or os.getppid() != self._supervisord_pid):
             kill_s = self._time_s(KILL_FACTOR) - _LAST_SCAN_S
             due_s = kill_s if self._is_stopping else self._time_s(STOP_FACTOR)
             timeout_s = max(0, min(due_s, scan_s) - now_s())
@@ -242,30 +255,37 @@ class _Guard:
             if ready := select.select([self._plugin, self._agent], [], [], timeout_s)[0]:
                 self._receive(ready[0])
             elif now_s() < due_s:
-                self._programs.scan()
+                for program in programs:
+                    program.scan()
                 scan_s = now_s() + _SCAN_PERIOD_S
             elif self._is_stopping:
-                self._programs.freeze()
+                for program in programs:
+                    program.freeze()
                 return
             else:
-                self._programs.stop()
+                for program in programs:
+                    program.stop()
                 self._is_stopping = True
 
     def _receive(self, sender: socket.socket) -> None:
         data, pipe, _, _ = socket.recv_fds(sender, _FORMAT.size, 2)
         match _FORMAT.unpack(data):
             # A permit that has expired stays expired, so that a fenced program cannot linger.
-            case Message.RENEW, since_s, arrived_s if arrived_s < self._time_s(1):
+            case Message.RENEW, _, since_s, arrived_s if arrived_s < self._time_s(1):
                 self._renewed_s = max(self._renewed_s, min(since_s, arrived_s))
                 self._kill_at(self._time_s(KILL_FACTOR))
             case _ if sender is self._agent:
                 pass  # it may have fewer privileges than supervisord, so it can only renew
-            case Message.ADD, pid, stop_signal:
-                self._programs.add(int(pid), int(stop_signal), tuple(pipe))
-            case Message.STOPPING, _, _:
+            case Message.ADD, number, pid, stop_signal:
+                program = self._programs.setdefault(number, _Program())
+                program.add(int(pid), int(stop_signal), tuple(pipe))
+            case Message.REMOVE, number, _, _ if number in self._programs:
+                self._programs.pop(number).release()
+            case Message.STOPPING, _, _, _:
                 self._is_stopping = True
-            case Message.RELEASE, _, _:
-                self._programs.release()
+            case Message.RELEASE, _, _, _:
+                for program in self._programs.values():
+                    program.release()
                 sys.exit()
 
 

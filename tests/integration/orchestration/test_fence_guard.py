@@ -24,6 +24,7 @@ from tests.support.live.harness import TIMEOUT_S, alive, wait_for
 from tests.support.runner.requirements import postgresql_directory
 
 PERMIT_S: Final = 2
+NAMESPEC: Final = "shop:db"
 SOCKET: Final = f"{socket_prefix('boot')}1"
 
 
@@ -41,10 +42,11 @@ class Guarded:
 
     def start(self, *command: str, stop_signal: int = signal.SIGCONT) -> subprocess.Popen[bytes]:
         """Start a process. By default its stop signal has no effect."""
+        self.guard.register(NAMESPEC)
         process = subprocess.Popen(
             command or ("sleep", "600"),
             cwd="/",
-            preexec_fn=lambda: self.guard.add_this_process(stop_signal),
+            preexec_fn=lambda: self.guard.add_this_process(NAMESPEC, stop_signal),
         )
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
@@ -131,6 +133,30 @@ def test_released_guard_exits_and_kills_nothing(stack: ExitStack) -> None:
     wait_for(lambda: not alive(guarded.guard.pid), "the guard has exited")
     process.terminate()
     assert process.wait(TIMEOUT_S) == -signal.SIGTERM
+
+
+def test_removed_program_is_spared_and_a_running_one_can_be_added(stack: ExitStack) -> None:
+    guarded = Guarded(stack, 3600)
+    guard = psutil.Process(guarded.guard.pid)
+    removed = guarded.start()
+    added = stack.enter_context(subprocess.Popen(["sleep", "600"], process_group=0))
+    stack.callback(added.kill)
+    guarded.guard.register("shop:web")
+    guarded.guard.add_running("shop:web", added.pid, signal.SIGTERM)
+    wait_for(lambda: pipes_of(guard) == 2, "both have a pipe")
+
+    guarded.guard.remove(NAMESPEC)
+    wait_for(lambda: pipes_of(guard) == 1, "one is removed")
+    guard.kill()
+    assert added.wait(TIMEOUT_S) == -signal.SIGKILL
+
+    # A failure to add a running program must not kill it either.
+    wait_for(lambda: not alive(guard.pid), "the guard has exited")
+    guarded.guard.register(NAMESPEC)
+    with pytest.raises(ConnectionError):
+        guarded.guard.add_running(NAMESPEC, removed.pid, signal.SIGTERM)
+    removed.terminate()
+    assert removed.wait(TIMEOUT_S) == -signal.SIGTERM
 
 
 def test_guard_that_cannot_be_armed_gives_the_reason(

@@ -7,6 +7,7 @@ They ignore the stop signal, and `stopwaitsecs` is long, so that only their guar
 from __future__ import annotations
 
 import os
+import re
 import resource
 import signal
 from collections import Counter
@@ -21,6 +22,7 @@ import pytest
 
 from tests.integration.orchestration.scenario import THREE_HOSTS, Program, Scenario
 from tests.support.live.cluster import pause
+from tests.support.messages import phrase
 
 DB: Final = "shop:db"
 #: The shortest time that `supvisors check` accepts with the options of the scenarios.
@@ -166,34 +168,96 @@ def test_busy_supervisord_keeps_a_program_whose_permit_its_agent_has_kept_renewi
     assert scenario.starts(DB) == 1
 
 
-@pytest.mark.long("live-long")
-def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_program(
-    scenario: Scenario,
-) -> None:
-    start(scenario, "gamma,beta", 0, namespaces=False)
-    scenario.release(DB)
-    master = scenario.supvisors(scenario.wait_master())
+def apply_self_fence(scenario: Scenario, host: str, seconds: int) -> None:
+    """Give the first program of the rules another `self_fence`, by a command at a host."""
+    rules = scenario.hosts.by_name[host].directory / "rules.xml"
+    text = re.sub(r"<self_fence>\d+", f"<self_fence>{seconds}", rules.read_text(), count=1)
+    scenario.supvisors(host).apply_rules(text, rules.name)
 
-    def reload(old_s: int, new_s: int) -> None:
-        for each in scenario.hosts.by_name.values():
-            rules = each.directory / "rules.xml"
-            rules.write_text(rules.read_text().replace(f"_fence>{old_s}<", f"_fence>{new_s}<"))
-        master.apply_rules()
-        wait_explained(f"its self_fence is {old_s} and not {new_s} as in the rules")
 
-    def wait_explained(text: str) -> None:
-        scenario.wait(lambda: text in str(master.why(DB)), f"'why' shows: {text}")
+def change_self_fence(scenario: Scenario, seconds: int) -> None:
+    """Change the program's `self_fence`, and wait until its host has confirmed that."""
+    master = scenario.wait_master()
+    apply_self_fence(scenario, master, seconds)
+    pending = phrase("of the rules yet")
+    scenario.wait(
+        lambda: all(pending not in str(scenario.supvisors(name).why(DB)) for name in THREE_HOSTS),
+        f"{DB} has self_fence {seconds}",
+    )
 
-    reload(0, SELF_FENCE_S)
-    master.restart_application("CONFIG", "shop", True)
-    scenario.wait_recorded("started", DB, 2)
-    reload(SELF_FENCE_S, 0)
-    longer_s = SELF_FENCE_S + 4
-    scenario.assert_never(lambda: scenario.starts(DB) > 2, "the permit is still renewed", longer_s)
-    host = scenario.wait_running(DB)
-    scenario.hosts.kill_host(host)
-    wait_explained(f"its self_fence of {SELF_FENCE_S} s has certainly stopped it there (")
+
+@pytest.mark.parametrize("old_s", [0, 3600])
+def test_running_program_gets_the_guard_of_a_new_self_fence(scenario: Scenario, old_s: int) -> None:
+    host = start(scenario, "gamma,beta,alpha", old_s, namespaces=False)
+    change_self_fence(scenario, 8)
+    assert scenario.starts(DB) == 1
+
+    scenario.hosts.signal_host(host, signal.SIGSTOP)
     wait_replaced(scenario, host)
+    scenario.hosts.kill_host(host)
+    assert scenario.recorded("duplicate", DB) == []
+
+
+@pytest.mark.parametrize("new_s", [0, 3600])
+def test_running_program_leaves_the_guard_that_it_has_shared(
+    scenario: Scenario, new_s: int
+) -> None:
+    other = "batch:writer"
+    scenario.hold(other)
+    scenario.start(*(Program(name, "gamma,beta", self_fence_s=8) for name in (DB, other)))
+    assert scenario.wait_running(DB) == scenario.wait_running(other) == "gamma"
+    change_self_fence(scenario, new_s)
+
+    scenario.stop_agents("gamma")
+    scenario.wait(lambda: scenario.running_on(other) == ["beta"], f"{other} is fenced")
+    assert (scenario.running_on(DB), scenario.starts(DB)) == (["gamma"], 1)
+
+    # The next supervisord has no permit, so it would stop a run that still had its old value.
+    if not new_s:
+        scenario.stop_agents("alpha", "beta")
+        scenario.hosts.by_name["gamma"].kill()
+        scenario.hosts.by_name["gamma"].start()
+        assert scenario.supervisor("gamma").getProcessInfo(DB)["statename"] == "RUNNING"
+
+
+@pytest.mark.long("soak")
+@pytest.mark.needs("netns")
+@pytest.mark.timeout(1800)
+def test_30_partitions_during_a_change_never_give_two_copies(tmp_path: Path) -> None:
+    with ThreadPoolExecutor(3) as pool:
+        counts = sum(pool.map(partition_during_changes, [tmp_path] * 3, range(3)), Counter[str]())
+    print(f"{counts.total()} partitions without a duplicate: {dict(sorted(counts.items()))}")
+    assert counts.total() == 30
+
+
+def partition_during_changes(directory: Path, number: int) -> Counter[str]:
+    """Disconnect the program's host while its `self_fence` changes; return what it had then."""
+    rng = Random(number)
+    counts: Counter[str] = Counter()
+    (directory / str(number)).mkdir()
+    with ExitStack() as stack:
+        scenario = Scenario(directory / str(number), stack)
+        start(scenario, "gamma,beta,alpha", SELF_FENCE_S, namespaces=True)
+
+        # The master's wait for the short time ends long before the guard of the long one acts.
+        for old_s, new_s in [(SELF_FENCE_S, 12), (12, SELF_FENCE_S)] * 5:
+            change_self_fence(scenario, old_s)
+            host = wait_settled(scenario)
+            log = scenario.hosts.by_name[host].log
+            changes = log().count(phrase("now runs with self_fence"))
+
+            # The command may fail, and the change takes from milliseconds to two seconds.
+            other = scenario.hosts.others(host)[0]
+            command = scenario.background.submit(apply_self_fence, scenario, other, new_s)
+            pause(2 * rng.random() ** 3)
+            partition_once(scenario, host, "partition", rng)
+            command.exception()
+
+            has_changed = log().count(phrase("now runs with self_fence")) > changes
+            case = f"from {old_s} to {new_s}, with the {'new' if has_changed else 'old'} time"
+            assert scenario.recorded("duplicate", DB) == [], case
+            counts[case] += 1
+    return counts
 
 
 @pytest.mark.long("live-long")

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Explores every state of both models within several sets of bounds, then checks that each mutant
+# Explores every state of each model within several sets of bounds, then checks that each mutant
 # violates the assertion.
 set -eu
 
@@ -56,3 +56,10 @@ for mutant in CONFIRMS_OLD_MASTER CONFIRMS_BEFORE_SYNC FORGETS_AT_RESTART USES_O
     check "assertion violated" $SLOW_DISKS -DMUTANT_$mutant
 done
 check "assertion violated" $NEW_VOTERS -DMUTANT_IGNORES_NEW_VOTERS
+
+model=$models/fence_changes.pml
+check "errors: 0" -DCHANGES=5
+for mutant in SENDS_BEFORE_COMMIT ACCEPTS_OLD_COMMAND CONFIRMS_BY_VALUE SHORTENS_AT_ONCE \
+    LENGTHENS_LAST; do
+    check "assertion violated" -DCHANGES=5 -DMUTANT_$mutant
+done

@@ -243,7 +243,8 @@ _requests = _request_actions.flatmap(_request)
 
 def _call(action: RpcAction) -> st.SearchStrategy[Call]:
     """Generate calls for an action, with a request or a master if the action needs one."""
-    is_led = action in ("restart", "shutdown", "confirm", "renew")
+    is_led = action in ("restart", "shutdown", "confirm", "renew", "self_fence")
+    needs_run = action in ("cancel", "self_fence")
     has_run = action in ("start", "stop")
     votes = st.builds(Vote, _counts, _words, _words)
     return st.builds(
@@ -259,7 +260,7 @@ def _call(action: RpcAction) -> st.SearchStrategy[Call]:
         _process_causes,
         _requests if action == "request" else st.none(),
         _few(_desired),
-        _commands if action == "cancel" else st.none() | _commands if has_run else st.none(),
+        _commands if needs_run else st.none() | _commands if has_run else st.none(),
     )
 
 

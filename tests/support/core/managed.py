@@ -249,7 +249,9 @@ class ManagedCluster(Stage):
             self.handle_input(LocalResult(answer.call_id, answer.fault, answer.text))
         else:
             self.handle_input(CallResultReceived(sent.address, answer))
-        if sent.action not in (*SUCCESS_STATES, "cancel") or (fault and sent.run is None):
+        if sent.action not in (*SUCCESS_STATES, "cancel", "self_fence") or (
+            fault and sent.run is None
+        ):
             return
         tap = self.taps[sent.address]
         if fault and sent.action != "start":

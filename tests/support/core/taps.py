@@ -87,6 +87,11 @@ class Tap:
             if run is not None:
                 self.runs.cancel(namespec, run)
             return False
+        if action == "self_fence":
+            assert run is not None
+            if self.runs.permit.may_change(namespec, run):
+                self.runs.permit.change(namespec, run)
+            return False
         if action == "stop":
             is_by_operator = cause.code is CauseCode.OPERATOR
             return self.runs.stop_by_command(namespec, run, is_by_operator=is_by_operator)

@@ -129,6 +129,10 @@ class ProgramObserver:
             if _is_due_to_start(outcome):
                 return f"{namespec} to start"
 
+            # A release that adds a floating address has not succeeded until all is fenced.
+            if any(command.action == "self_fence" for command in outcome.commands):
+                return f"{namespec} to get its new self_fence"
+
             # A new program may need one that a later host adds, but a stopped one must return.
             # If its host was lost, it may fit on a standby only when that has the release too.
             is_owed = run is not None and run.phase is Phase.STOPPED_BY_UPDATE

@@ -431,7 +431,7 @@ class _Simulation:
             PlannedCommand(step, command.action, outcome.slot.namespec, command.run.address)
             for outcome in result.outcomes
             for command in outcome.commands
-            if command.action != "cancel"
+            if command.action in ("start", "stop")
         ]
 
     def _with_other_applications(self, name: str) -> Application:

@@ -654,13 +654,9 @@ def _duplicates(outcome: SlotOutcome) -> list[str]:
 
 
 def _outdated_self_fence(slot: Slot) -> str:
-    run = slot.run
-    if run is None or not run.is_active or run.self_fence_s == slot.rule.self_fence:
+    if not slot.has_outdated_self_fence:
         return ""
-    return (
-        f"; until it is restarted, its self_fence is {run.self_fence_s} and not "
-        f"{slot.rule.self_fence} as in the rules"
-    )
+    return f"; it does not have the self_fence {slot.rule.self_fence} of the rules yet"
 
 
 def hint(

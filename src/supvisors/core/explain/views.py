@@ -48,7 +48,10 @@ from supvisors.core.view import (
     SlotStatus,
 )
 from supvisors.domain.model import ALL_ADDRESSES, AddressState, CauseCode, ProcessState
+from supvisors.domain.notice import Notice
 
+#: A change of `self_fence` normally takes effect well within this time.
+FENCE_CHANGE_S: Final = 15
 _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,
     CauseKind.STOP_ALL,
@@ -100,7 +103,8 @@ class Views:
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, SlotOutcome] = {}
         #: The slots that are not ready, except those whose start was never requested, and those
-        #: that run on a host that their rule may exclude, or that have `apart`.
+        #: that run on a host that their rule may exclude, or that have `apart` or an outdated
+        #: `self_fence`.
         self._irregular: set[Key] = set()
         #: By application, the slots that are shown as failed until it starts as a whole.
         self._stalled: dict[str, set[Key]] = {}
@@ -144,7 +148,8 @@ class Views:
 
                 status = outcome.status
                 is_regular = status.state is State.READY or status.reason is Reason.NOT_REQUESTED
-                if not is_regular or _may_be_misplaced(slot) or slot.rule.apart:
+                is_watched = slot.rule.apart or slot.has_outdated_self_fence
+                if not is_regular or _may_be_misplaced(slot) or is_watched:
                     self._irregular.add(slot.key)
         self._publish()
 
@@ -180,6 +185,23 @@ class Views:
             and other.slot.rule.start_order < outcome.slot.rule.start_order
         )
         return outcome if is_in_sequence else replace(outcome, status=outcome.own_status)
+
+    def self_fence_warnings(self) -> Iterator[Notice]:
+        """Yield a warning for each program whose host has not applied a new `self_fence`."""
+        for outcome in filter(None, map(self._control_loop.get, sorted(self._irregular))):
+            slot = outcome.slot
+            is_overdue = self._clock.now > slot.changed_s + FENCE_CHANGE_S
+            if self.is_current and slot.run and slot.has_outdated_self_fence and is_overdue:
+                name = slot.namespec
+                yield Notice(
+                    "self_fence_outdated",
+                    f"{name} runs on {slot.run.address} without the self_fence "
+                    f"{slot.rule.self_fence} of the rules",
+                    f"see 'supvisors cluster versions' and the log of that supervisord, or run "
+                    f"'supvisors restart {name}'",
+                    slot.replica,
+                    f"process:{name}",
+                )
 
     def show_fenced_runs(self, slot: Slot) -> None:
         """Show a `self_fence` program as FATAL once the permit of its silent host has expired.

@@ -218,7 +218,7 @@ class HostInstructions:
         instruction = self._instructions.get(namespec)
         report = self._reports.of_host(self._local.name).get(namespec)
         run = report.run if report is not None else None
-        # A run keeps its time if a reload changes or removes the rule.
+        # After a change of the rule, a run keeps its time until the master sends the new one.
         times_s = (
             instruction.self_fence_s if instruction is not None else 0,
             run.self_fence_s if run is not None and run.is_alive else 0,

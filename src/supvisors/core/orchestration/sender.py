@@ -107,9 +107,10 @@ class CommandSender:
                 run.run_id,
                 run.generation,
                 run.round,
-                run.self_fence_s,
+                run.latest_self_fence_s,
                 run.failures if command.action == "start" else 0,
                 run.disturbance if command.action == "start" else Disturbance.NONE,
+                run.fence_change,
             ),
             is_void=lambda: self._command(identity) is None,
         )

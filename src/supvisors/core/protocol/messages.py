@@ -763,6 +763,7 @@ RpcAction = Literal[
     "start",
     "stop",
     "cancel",
+    "self_fence",
     "restart",
     "shutdown",
     "request",
@@ -791,7 +792,7 @@ class Call:
         cause: why the master starts or stops a process.
         request: the request for the master, if `action` is `request`.
         desired: the records to merge, if `action` is `desired`.
-        run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
+        run: the run that the action refers to; see `RunCommand`. Without it, a start is a manual
             one, and a stop applies to whichever run is active.
         command: the operator's command behind a start or stop without `leader`. The called agent
             checks its author, and formats the cause itself.

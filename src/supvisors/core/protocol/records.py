@@ -19,6 +19,7 @@ from supvisors.core.protocol.limits import (
     Labels,
     Name,
     NameOrEmpty,
+    PermitSeconds,
     PosixSeconds,
     Text,
 )
@@ -285,6 +286,9 @@ class RunRecord:
             *final* until a later start.
         is_presumed: its host was lost, and has not confirmed the end.
         stop_requested: why the master stops it, or None.
+        self_fence_s: the longest one that its host may have, or 0 if it may have none.
+        next_self_fence_s, fence_change: the value of a change that its host has yet to confirm,
+            or None, and the number of the latest change. See `reconciler/fence_changes.py`.
         stop_wait_s: the `stopwaitsecs` of a self-fenced run that was recorded only after a new
             supervisord had adopted it, otherwise 0.
         was_late: it has missed the deadline of its readiness check, so its start has failed. It
@@ -322,6 +326,13 @@ class RunRecord:
     previous_address: NameOrEmpty = ""
     probation_s: Count = 0
     disturbance: Disturbance = Disturbance.NONE
+    next_self_fence_s: PermitSeconds | None = None
+    fence_change: Count = 0
+
+    @property
+    def latest_self_fence_s(self) -> int:
+        """The `self_fence` that its host has, or is about to get."""
+        return self.self_fence_s if self.next_self_fence_s is None else self.next_self_fence_s
 
     @property
     def has_failed_probation(self) -> bool:

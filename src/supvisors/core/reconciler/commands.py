@@ -47,6 +47,8 @@ def _command_for(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -> Comm
         return Command("stop", run)
     if run.phase is Phase.PENDING:
         return Command("start" if _is_still_wanted(cluster, outcome, run) else "cancel", run)
+    if run.next_self_fence_s is not None:
+        return Command("self_fence", run)
     return None
 
 

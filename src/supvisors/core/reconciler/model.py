@@ -334,6 +334,14 @@ class Slot:
         return run if is_same else None
 
     @property
+    def has_outdated_self_fence(self) -> bool:
+        """Whether its active run may have another `self_fence` than its rule."""
+        run = self.active_run
+        if run is None:
+            return False
+        return run.next_self_fence_s is not None or run.self_fence_s != self.rule.self_fence
+
+    @property
     def is_excluded_replica(self) -> bool:
         """Whether it is a replica that the application does not count on, as after `autostart`."""
         return bool(self.replica) and not self.candidates
@@ -508,12 +516,12 @@ class Status:
 
 @immutable
 class Command:
-    """A start, stop or cancellation that the master sends to a host.
+    """A start, stop, cancellation or change of `self_fence` that the master sends to a host.
 
     It may be sent only after the program's assignment has been committed.
     """
 
-    action: Literal["start", "cancel", "stop"]
+    action: Literal["start", "cancel", "stop", "self_fence"]
     run: RunRecord
 
 

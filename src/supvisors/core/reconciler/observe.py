@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
+from supvisors.core.reconciler.fence_changes import with_fence_change
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.moves import after_survival
 from supvisors.core.reconciler.placement import unreported_start
@@ -101,7 +102,7 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
 
     reported = slot.reported(record)
     if reported is not None:
-        return _with_report(cluster, record, reported)
+        return with_fence_change(cluster, slot, _with_report(cluster, record, reported), reported)
 
     # The host does not report the run, which confirms an end that was only presumed.
     if not record.is_alive:

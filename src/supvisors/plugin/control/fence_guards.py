@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import array
+import itertools
 import os
 import secrets
 import signal
@@ -30,14 +32,15 @@ class FenceGuard:
         path: the socket on which the agent, which runs as `agent_uid`, can renew the permit.
 
     Attributes:
-        namespecs: the programs that were started under this guard.
+        namespecs: the programs under this guard, each with its number in the messages.
 
     Raises:
         OSError: the guard cannot be started or armed.
     """
 
     def __init__(self, permit_s: int, renewed_s: float, path: str, agent_uid: int) -> None:
-        self.namespecs: set[str] = set()
+        self.namespecs: dict[str, int] = {}
+        self._numbers = itertools.count()
         self.has_exited = False
         self._path = path
         self._socket, from_plugin = socket.socketpair(type=socket.SOCK_DGRAM)
@@ -50,16 +53,38 @@ class FenceGuard:
             self.close(Message.RELEASE)
             raise
 
-    def add_this_process(self, stop_signal: int) -> None:
+    def register(self, namespec: str) -> None:
+        """Give a program its number, before any of its processes is added."""
+        self.namespecs.setdefault(namespec, next(self._numbers))
+
+    def add_this_process(self, namespec: str, stop_signal: int) -> None:
         """Put a forked child under the guard before `exec`; raise OSError if the guard is dead.
 
         No response is needed, because the pipe also closes if the guard dies before it reads it.
         """
         os.setpgrp()
-        pipe = fence_guard.killing_pipe(-os.getpid())
-        socket.send_fds(self._socket, [Message.ADD.encode(os.getpid(), stop_signal)], pipe)
+        self._add(namespec, os.getpid(), stop_signal, flags=0)
+
+    def add_running(self, namespec: str, pid: int, stop_signal: int) -> None:
+        """Put a running group leader under the guard; raise OSError if that is dead or frozen."""
+        self._add(namespec, pid, stop_signal, flags=socket.MSG_DONTWAIT)
+
+    def _add(self, namespec: str, pid: int, stop_signal: int, *, flags: int) -> None:
+        message = Message.ADD.encode(pid, stop_signal, program=self.namespecs[namespec])
+        pipe = fence_guard.killing_pipe(-pid)
+        rights = socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", pipe)
+        try:
+            self._socket.sendmsg([message], [rights], flags)  # `send_fds` ignores the flags
+        except OSError:
+            fence_guard.close_harmlessly(pipe)
+            raise
+
         for end in pipe:
             os.close(end)
+
+    def remove(self, namespec: str) -> None:
+        """Spare a program's processes from now on, unless the guard is frozen or dead."""
+        self.send(Message.REMOVE.encode(program=self.namespecs.pop(namespec)))
 
     def send(self, message: bytes) -> None:
         with suppress(OSError):  # a guard that is frozen or dead kills its programs
@@ -114,10 +139,10 @@ class FenceGuards:
         self._directory = directory
         self._guards: dict[int, FenceGuard] = {}
 
-    def for_spawn(
+    def for_program(
         self, namespec: str, permit_s: int, options: ServerOptions, agent_uid: int
     ) -> FenceGuard:
-        """Return the armed guard for a program's next process.
+        """Return the armed guard to which a program's process can be added.
 
         Raises:
             OSError: the guard cannot be started or armed.
@@ -128,8 +153,14 @@ class FenceGuards:
             started = FenceGuard(permit_s, self._tracker.permit.renewed_s, path, agent_uid)
             options.pidhistory[started.pid] = started
             self._guards[permit_s] = started
-        self._guards[permit_s].namespecs.add(namespec)
+        self._guards[permit_s].register(namespec)
         return self._guards[permit_s]
+
+    def remove(self, namespec: str, *, except_permit_s: int) -> None:
+        """Take a program from all guards but that of its new `self_fence`."""
+        for permit_s, each in self._guards.items():
+            if permit_s != except_permit_s and namespec in each.namespecs:
+                each.remove(namespec)
 
     @property
     def is_overdue(self) -> bool:

@@ -163,7 +163,7 @@ class ProcessHooks:
                     self.notify.export()
             try:
                 if self._fence_guard is not None:
-                    self._fence_guard.add_this_process(process.config.stopsignal)
+                    self._fence_guard.add_this_process(self.namespec, process.config.stopsignal)
             except Exception:  # it must not run without its guard
                 os._exit(127)
             spawn_as_child(*arguments, **keywords)

@@ -6,6 +6,7 @@ can keep it from starting.
 
 from __future__ import annotations
 
+import os
 import signal
 import threading
 import time
@@ -257,13 +258,56 @@ class RunControl:
         self._fence_due_s = due_s
 
     def arm_fence_guard(self, namespec: str) -> FenceGuard | None:
-        """Return the guard for a program's next process, or None; see `FenceGuards.for_spawn`."""
+        """Return the guard for a program's next process, or None; raise OSError if it fails."""
         run = self.tracker.run(namespec)
         if run is None or not run.self_fence_s:
             return None
+        return self._fence_guard(namespec, run.self_fence_s)
+
+    def _fence_guard(self, namespec: str, self_fence_s: int) -> FenceGuard:
         options = self._supervisord.options
         agent_uid = user_of(agent_of(self._supervisord))
-        return self.fence_guards.for_spawn(namespec, run.self_fence_s, options, agent_uid)
+        return self.fence_guards.for_program(namespec, self_fence_s, options, agent_uid)
+
+    def change_self_fence(self, hooks: ProcessHooks, command: RunCommand) -> None:
+        """Move a running program to the guard of its new `self_fence`, if that is possible now.
+
+        The master repeats its command until the run's report has the new value.
+        """
+        namespec = hooks.namespec
+        new_s = command.self_fence_s
+        if not self.tracker.permit.may_change(namespec, command):
+            return
+
+        # A restart is under way, and the new guard would not find what is left of the old process.
+        if hooks.process.state == ProcessStates.STOPPING or self._has_remainder(namespec):
+            return
+
+        # The new guard comes first, so that the program is never without one.
+        if new_s and hooks.process.pid and not self._add_to_guard(hooks, new_s):
+            return
+        self.fence_guards.remove(namespec, except_permit_s=new_s)
+        self.tracker.permit.change(namespec, command)
+        self._guard.log("info", f"{namespec} now runs with self_fence {new_s}")
+
+    def _add_to_guard(self, hooks: ProcessHooks, self_fence_s: int) -> bool:
+        pid = hooks.process.pid
+        try:
+            if os.getpgid(pid) != pid:
+                return False  # it has only just been forked
+
+            # A guard whose permit has expired would kill the program.
+            self.fence_guards.close_finished(fence_guard.now_s())
+            guard = self._fence_guard(hooks.namespec, self_fence_s)
+            guard.add_running(hooks.namespec, pid, hooks.process.config.stopsignal)
+        except OSError as error:
+            self._guard.log(
+                "error",
+                f"{hooks.namespec} keeps its previous self_fence, because it cannot get a new "
+                f"guard ({error}). Hint: check the limits on processes and open files",
+            )
+            return False
+        return True
 
     def _stop_fenced(self, namespec: str) -> None:
         hooks = hooks_of(self._process(namespec))

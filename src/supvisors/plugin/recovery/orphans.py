@@ -144,19 +144,20 @@ class Takeover:
                 self._tracker.exited(entry.namespec, is_expected=False, autorestarts=False)
 
     def changed(self, hooks: ProcessHooks, state: int) -> None:
-        """Update the PID table after a process has changed its state or its health."""
+        """Update the PID table after a process has changed its state, health or `self_fence`."""
         process = hooks.process
         if not process.pid:
             return
 
-        has_checks = self._tracker.instruction(hooks.namespec).has_checks
-        if state == ProcessStates.RUNNING and not has_checks:
+        may_differ = self._tracker.changes_while_running(hooks.namespec)
+        if state == ProcessStates.RUNNING and not may_differ:
             return
 
         if state not in (ProcessStates.STARTING, ProcessStates.RUNNING, ProcessStates.STOPPING):
             self._table.change(lambda table: table.remove(process.pid))
             return
 
+        has_checks = self._tracker.instruction(hooks.namespec).has_checks
         entry = hooks.pid_entry(process.pid, self._tracker.run(hooks.namespec))
         entry = replace(
             entry,

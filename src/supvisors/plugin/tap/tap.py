@@ -132,8 +132,8 @@ class Tap:
         self._record_leaving()
         if reports := self._changed_reports():
             for namespec in (report["namespec"] for report in reports):
-                has_checks = self._tracker.instruction(namespec).has_checks
-                if has_checks and (hooks := find_hooks(self._supervisord, namespec)):
+                may_differ = self._tracker.changes_while_running(namespec)
+                if may_differ and (hooks := find_hooks(self._supervisord, namespec)):
                     self._changed(hooks, hooks.process.state)
             self.ring.append("reports", {"reports": reports})
             self._recorded()

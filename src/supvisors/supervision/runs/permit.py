@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable
 from dataclasses import replace
 
-from supvisors.domain.runs import Phase
+from supvisors.domain.runs import Phase, RunCommand
 from supvisors.supervision.runs.conditions import StartConditions
 from supvisors.supervision.runs.programs import ProgramTable
 
@@ -45,6 +45,34 @@ class Permit:
             if not self.has_expired(each.self_fence_s, now_s):
                 report = self._programs.report(each.namespec)
                 self._programs.put(replace(report, highest_run_id=report.highest_run_id + 1))
+
+    def may_change(self, namespec: str, command: RunCommand) -> bool:
+        """Return whether a `self_fence` command can be applied now. The master repeats it."""
+        now_s = self._monotonic_s()
+        run = self._programs.get(namespec).active_run
+
+        # A delayed command must not lengthen a time that the master has since shortened.
+        if run is None or not run.is_same(command) or command.fence_change <= run.fence_change:
+            return False
+
+        # A permit that has expired stays expired, because its guard is about to kill the program.
+        if run.self_fence_s and self.has_expired(run.self_fence_s, now_s):
+            return False
+
+        # The host asks for renewals at the rate that its own rules need.
+        if command.self_fence_s != self._conditions.instruction(namespec).self_fence_s:
+            return False
+
+        # A healthy program must not be fenced because the first renewal is still on its way.
+        return not command.self_fence_s or now_s < self.renewed_s + command.self_fence_s / 2
+
+    def change(self, namespec: str, command: RunCommand) -> None:
+        """Apply a `self_fence` command that `may_change` has accepted."""
+        self._programs.update(
+            self._programs.get(namespec),
+            self_fence_s=command.self_fence_s,
+            fence_change=command.fence_change,
+        )
 
     @property
     def fence_due_s(self) -> float | None:

@@ -99,6 +99,11 @@ class RunTracker:
         """Return the desired state that the agent has set for the program."""
         return self.conditions.instruction(namespec)
 
+    def changes_while_running(self, namespec: str) -> bool:
+        """Return whether a run has a health or a new `self_fence`, which an adoption must keep."""
+        run = self.run(namespec)
+        return self.instruction(namespec).has_checks or (run is not None and run.fence_change > 0)
+
     def instruct(self, instructions: Instructions) -> None:
         """Store the desired state from the agent, such as which programs are stopped or disabled.
 

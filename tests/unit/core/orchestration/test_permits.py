@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 
 import pytest
@@ -10,7 +11,8 @@ from supvisors.core.protocol.inputs import CallReceived, CallResultReceived
 from supvisors.core.protocol.messages import Call, CallResult, Vote
 from supvisors.core.protocol.outputs import SendCall, SendCallResult, SendHeartbeat
 from supvisors.core.protocol.records import Assignment, slot_key
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.model import ApplicationRule, ProcessRule
+from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 
 WEB = "shop:web"
@@ -79,3 +81,61 @@ def test_plan_shows_that_a_failover_waits_for_self_fencing() -> None:
     cluster.lose("beta")
     (plan,) = cluster.core.view().plans
     assert plan.why.endswith("shop:web waits until self-fencing has stopped it on beta")
+
+
+def running_with(self_fence_s: int) -> ManagedCluster:
+    """Return a cluster whose program runs on beta. That host's permit never expires."""
+    cluster = ManagedCluster({WEB: replace(RULE, start_sequence=1, self_fence=self_fence_s)})
+    cluster.taps["beta"].runs.permit.renewed_s = math.inf
+    cluster.run_for(2)
+    assert cluster.where(WEB) == ("beta",)
+    return cluster
+
+
+def apply_self_fence(cluster: ManagedCluster, self_fence_s: int) -> None:
+    rule = replace(RULE, start_sequence=1, self_fence=self_fence_s)
+    cluster.apply_rules(FixedRules({WEB: rule}, {"shop": ApplicationRule(1)}))
+
+
+def stored_and_used_s(cluster: ManagedCluster) -> tuple[int, int]:
+    """Return the `self_fence` in the master's table, and the one on beta."""
+    assignment = cluster.core.table.get(slot_key(WEB))
+    run = cluster.taps["beta"].runs.run(WEB)
+    assert isinstance(assignment, Assignment)
+    assert run is not None
+    return assignment.run.self_fence_s, run.self_fence_s
+
+
+@pytest.mark.parametrize(
+    ("old_s", "new_s", "meanwhile_s"), [(9, 30, 30), (30, 9, 30), (0, 9, 0), (9, 0, 0)]
+)
+def test_master_stores_the_longer_time_until_the_host_confirms_a_change(
+    old_s: int, new_s: int, meanwhile_s: int
+) -> None:
+    cluster = running_with(old_s)
+    apply_self_fence(cluster, new_s)
+    cluster.seconds(1)
+    assert stored_and_used_s(cluster) == (meanwhile_s, old_s)
+
+    commands = [each for each in cluster.run_for(3) if WEB in each]
+    assert commands == [f"self_fence {WEB} at beta"]
+    assert stored_and_used_s(cluster) == (new_s, new_s)
+
+
+def test_change_that_is_taken_back_also_needs_a_confirmation_and_warns_without_one() -> None:
+    cluster = running_with(9)
+    for self_fence_s in (30, 9):
+        apply_self_fence(cluster, self_fence_s)
+        cluster.seconds(1)
+
+    def is_warned() -> bool:
+        return any(each.code == "self_fence_outdated" for each in cluster.core.view().notices)
+
+    assert not is_warned()
+    cluster.seconds(20)
+    assert stored_and_used_s(cluster) == (30, 9)
+    assert is_warned()
+
+    cluster.run_for(3)
+    assert stored_and_used_s(cluster) == (9, 9)
+    assert not is_warned()

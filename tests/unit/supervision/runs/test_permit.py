@@ -124,3 +124,37 @@ def test_next_supervisord_fences_an_adopted_run() -> None:
     successor = Host()
     successor.runs.adopt(DB, Host().running().runs.run(DB))
     assert successor.runs.permit.take_fenced() == [DB]
+
+
+def change(host: Host, self_fence_s: int, number: int) -> bool:
+    """Give the host new rules and the master's command; return whether it accepts that."""
+    host.runs.instruct(Instructions(programs=(Instruction(DB, self_fence_s=self_fence_s),)))
+    run = host.runs.run(DB)
+    assert run is not None
+    command = RunCommand("now", run.run_id, self_fence_s=self_fence_s, fence_change=number)
+    if is_accepted := host.runs.permit.may_change(DB, command):
+        host.runs.permit.change(DB, command)
+    return is_accepted
+
+
+def test_delayed_command_does_not_lengthen_a_permit_again() -> None:
+    host = Host().running()
+    assert change(host, 10, number=2)
+    assert not change(host, 60, number=1)
+    assert host.runs.permit.fence_due_s == 109
+
+
+def test_shorter_time_waits_for_a_fresh_renewal_and_fences_nothing() -> None:
+    host = Host().running()
+    host.now_s = 110.0
+    assert not change(host, 10, number=1)
+    host.runs.permit.renew(109.0)
+    assert change(host, 10, number=1)
+    assert host.runs.permit.take_fenced() == []
+
+
+def test_expired_permit_cannot_be_lengthened_or_removed() -> None:
+    host = Host().running()
+    host.now_s = 119.0
+    assert not change(host, 600, number=1)
+    assert not change(host, 0, number=2)
