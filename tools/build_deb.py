@@ -28,6 +28,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
 SOURCES = ROOT / "packaging" / "debian"
+NEEDRESTART_CONF = "etc/needrestart/conf.d/supvisors.conf"
 BUILD = ROOT / "build" / "deb"
 #: The files of the package. The paths below are relative to it.
 TREE = BUILD / "tree"
@@ -145,6 +146,7 @@ def connect_to_system() -> None:
     for name in COMMANDS:
         _write(f"usr/bin/{name}", (SOURCES / name).read_bytes())
     _write(PREFIX / "plugin_sections.py", (SOURCES / "plugin_sections.py").read_bytes())
+    _write(NEEDRESTART_CONF, (SOURCES / "needrestart.conf").read_bytes())
 
 
 def _licences() -> Iterator[str]:
@@ -214,6 +216,7 @@ def add_control_files(version: str, architecture: str) -> None:
         libc=platform.libc_ver()[1],
     )
     _write("DEBIAN/control", control)
+    _write("DEBIAN/conffiles", f"/{NEEDRESTART_CONF}\n")
     programs = {TREE / "usr/bin" / name for name in COMMANDS}
     for name in "preinst", "postinst", "prerm", "postrm":
         _write(f"DEBIAN/{name}", (SOURCES / name).read_bytes())

@@ -589,16 +589,18 @@ class PlannedCommandBody(TypedDict):
 
 
 class RisksPart(TypedDict, total=False):
-    """The programs that would start on an outdated or unfit host, if there are any."""
+    """The parts of `DryRunBody` that warn the operator, if there is a reason to."""
 
     risks: list[str]
+    warnings: list[str]
 
 
 class DryRunBody(RisksPart, StandbysPart):
     """The result of a dry run. `down` lists running processes that would no longer run anywhere.
 
     `risks` describes the starts on outdated or unfit hosts. For a drain or a loss, `standbys` has
-    those of the host's applications. Both are omitted if they would be empty.
+    those of the host's applications, and `warnings` names the applications that would fence
+    themselves without the host. All three are omitted if they would be empty.
     """
 
     steps: list[PlannedCommandBody]

@@ -246,6 +246,13 @@ _DEPLOYMENT_OPTIONS = (
     Parameter("revert", bool, "Return to the previous definitions after a failure.", default=True),
     Parameter("digest", str, "Fail unless the files are those of this preview.", ""),
 )
+_APPLICATIONS = Parameter(
+    "applications", str, "The names of applications, separated by spaces; empty for all.", ""
+)
+_PAUSE_REASON = Parameter("reason", str, "A text that the status shows during the pause.", "")
+_CONFIRM_OFF = Parameter(
+    "confirm_off", str, "A host that is switched off, so that its programs may fail over.", ""
+)
 _DEPLOYMENT = Parameter("number", int, "The number of a deployment, or 0 for the latest.", 0)
 _TEXT = Parameter(
     "text", str, "The content of a rules file. The default is the configured file.", ""
@@ -300,6 +307,11 @@ _ROWS: Final = (
                 (_APPLICATION,), results.AvailabilityBody, routing=Routing.LOCAL),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
                 "Resolve all conflicts.", (_STRATEGY,), is_asynchronous=True),
+    CommandSpec("pause", _OPERATE, "POST /pause",
+                "Keep applications on their hosts, without failover or self-fencing.",
+                (_APPLICATIONS, _PAUSE_REASON), is_slow=True),
+    CommandSpec("resume", _OPERATE, "POST /resume",
+                "End the pause of applications.", (_APPLICATIONS, _CONFIRM_OFF), is_slow=True),
     CommandSpec("invite", _ADMIN, "POST /cluster/invite",
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES, _INVITED), str, details="Keep it secret."),

@@ -70,6 +70,14 @@ class CommandMethods:
         """Resolve all conflicts."""
         self._call("conciliate", strategy)
 
+    def pause(self, *, applications: str = "", reason: str = "") -> None:
+        """Keep applications on their hosts, without failover or self-fencing."""
+        self._call("pause", applications, reason, is_slow=True)
+
+    def resume(self, *, applications: str = "", confirm_off: str = "") -> None:
+        """End the pause of applications."""
+        self._call("resume", applications, confirm_off, is_slow=True)
+
     def invite(self, *, minutes: int = 60, name: str = "") -> str:
         """Create an invitation with which one new host can join the cluster."""
         return cast("str", self._call("invite", minutes, name))
@@ -529,6 +537,8 @@ class AsyncCommandMethods:
     get_history = _async(CommandMethods.get_history)
     get_availability = _async(CommandMethods.get_availability)
     conciliate = _async(CommandMethods.conciliate)
+    pause = _async(CommandMethods.pause)
+    resume = _async(CommandMethods.resume)
     invite = _async(CommandMethods.invite)
     apply_rules = _async(CommandMethods.apply_rules)
     preview_deployment = _async(CommandMethods.preview_deployment)

@@ -13,6 +13,7 @@ from supvisors.core.cluster.desired_state import stops_of
 from supvisors.core.explain.deployments import deployment_warnings
 from supvisors.core.explain.diagnosis import diagnose, stalled_supervisords, why_no_master
 from supvisors.core.explain.jobs import job_findings
+from supvisors.core.explain.pauses import pause_warnings
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestration.orchestrator import Orchestrator
@@ -358,6 +359,7 @@ class SelfReport:
         findings += job_findings(jobs, self._clock.wall_ns // NS_PER_S)
         deployments = self._orchestrator.deployments.stored()
         findings += map(Finding, deployment_warnings(deployments))
+        findings += map(Finding, pause_warnings(self._orchestrator.desired))
 
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)

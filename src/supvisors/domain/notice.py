@@ -9,6 +9,8 @@ from typing import Final
 
 #: The code of the only warning about a host itself that affects the health status.
 HTTP_NOT_ANSWERING: Final = "http_not_answering"
+#: The code of the warning by which hooks and displays recognise a paused application.
+APPLICATION_PAUSED: Final = "application_paused"
 
 
 @dataclass(frozen=True, slots=True)

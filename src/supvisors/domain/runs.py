@@ -466,6 +466,7 @@ class Instruction:
         is_required: its rule has `required`.
         has_requires: its rule has entries in `requires`.
         is_started_from_other_host: its latest start was a `supervisorctl start` on another host.
+        is_paused: an operator has paused its application, so a failed check restarts nothing.
     """
 
     namespec: str
@@ -499,6 +500,7 @@ class Instruction:
     is_required: bool = False
     has_requires: bool = False
     is_started_from_other_host: bool = False
+    is_paused: bool = False
 
     @property
     def is_stopped(self) -> bool:

@@ -51,7 +51,11 @@ class Descendants:
         self._instruction = instruction
         self._scan = scan
         self._processes = ProcessGroup(main.pid, main.descendants)
-        self._is_self_fenced = main.run is not None and main.run.self_fence_s > 0
+
+        # A child that survived a crash during a pause would run twice after the next failover.
+        self._is_self_fenced = bool(
+            instruction.self_fence_s or (main.run and main.run.self_fence_s)
+        )
 
         # Health checks test all of a program's processes, and no part of a program with
         # `self_fence` may run twice. Any other program may keep a daemon in another group.

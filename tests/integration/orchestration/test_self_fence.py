@@ -179,7 +179,7 @@ def change_self_fence(scenario: Scenario, seconds: int) -> None:
     """Change the program's `self_fence`, and wait until its host has confirmed that."""
     master = scenario.wait_master()
     apply_self_fence(scenario, master, seconds)
-    pending = phrase("of the rules yet")
+    pending = phrase("does not have its new self_fence")
     scenario.wait(
         lambda: all(pending not in str(scenario.supvisors(name).why(DB)) for name in THREE_HOSTS),
         f"{DB} has self_fence {seconds}",

@@ -260,6 +260,32 @@ export function copyActions(namespec: string, address: string): Action[] {
   ]);
 }
 
+/** Pauses an application, or resumes it if it is paused. */
+function pauseAction(name: string): Untitled {
+  const params = { applications: name };
+  const isPaused = clusterSummary.value.warning_details.some(
+    ({ code, subject }) => code === "application_paused" && subject === `application:${name}`,
+  );
+  if (isPaused) {
+    return {
+      label: "Resume",
+      command: "resume",
+      params,
+      consequence:
+        "It fails over again. Programs that are down start, and it leaves drained hosts.",
+    };
+  }
+  return {
+    label: "Pause",
+    command: "pause",
+    params,
+    isRare: true,
+    off: !managed.value.has(name) && "the application has no rules",
+    consequence:
+      "It keeps running on its present hosts. Until you resume it, it does not fail over or fence itself, and a failed check restarts nothing.",
+  };
+}
+
 export function applicationActions(name: string): Action[] {
   const rolling = { name, rolling: 1 };
   void revision.value;
@@ -299,6 +325,7 @@ export function applicationActions(name: string): Action[] {
       off: !names.some(canStop) && idle,
       consequence: STAYS_STOPPED,
     },
+    pauseAction(name),
   ]);
   const off = applications.get(name) ? builtInReason(name) : "no host has this application";
   return unless(off, actions);

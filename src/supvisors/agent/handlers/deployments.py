@@ -43,8 +43,6 @@ from supvisors.domain.model import AddressState
 _DIGEST_LENGTH: Final = 16
 #: The limit of each number in a command. As a time, it is a week.
 _NUMBER_MAX: Final = 7 * 86_400
-#: The release that ignores the records of a deployment, and would drop them as the master.
-_INCOMPATIBLE_VERSION: Final = "3.0.0b1"
 _Result = TypeVar("_Result")
 
 
@@ -107,7 +105,7 @@ def begin_deployment(
     _check_range("timeout", timeout, 0)
     _check_range("healthy_time", healthy_time, 0)
     lookup.check_master(context.view)
-    _check_directors(context)
+    lookup.check_upgraded(context.view, "nothing was updated", context.view.directors)
 
     def submit(context: CommandContext, readings: _Readings) -> Deferred[int]:
         if readings.problems:
@@ -250,18 +248,6 @@ def _check_range(name: str, value: int, minimum: int) -> None:
     if not minimum <= value <= _NUMBER_MAX:
         text = f"invalid {name} {value}: it must be from {minimum} to {_NUMBER_MAX}"
         raise CommandRejectedError("BAD_ARGUMENTS", text)
-
-
-def _check_directors(context: CommandContext) -> None:
-    """Reject a deployment that a director could not continue if it became the master."""
-    view = context.view
-    for host, version in view.versions:
-        if version == _INCOMPATIBLE_VERSION and host in (view.directors or (host,)):
-            raise CommandRejectedError(
-                "FAILED",
-                f"nothing was updated, because the agent of {host} runs Supvisors {version}. Hint: "
-                "upgrade all hosts first; see 'supvisors cluster versions'",
-            )
 
 
 def _check_rules(context: CommandContext, readings: _Readings) -> CheckedRules | None:

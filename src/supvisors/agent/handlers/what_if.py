@@ -20,7 +20,13 @@ from supvisors.agent.handlers.context import (
 )
 from supvisors.agent.handlers.standbys import standby_fields
 from supvisors.api.results import DryRunBody
-from supvisors.core.explain.dry_run import DryRunOutcome, PlannedCommand, try_loss, try_request
+from supvisors.core.explain.dry_run import (
+    DryRunOutcome,
+    PlannedCommand,
+    fencing_warning,
+    try_loss,
+    try_request,
+)
 from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.domain.model import AddressState
@@ -106,7 +112,10 @@ def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
 
     def work() -> DryRunBody:
         body = _simulate(context, administration.drain(context, name, wait=False))
-        return _with_standbys(context, body, name)
+
+        # An operator may drain both standbys first, and then switch them off together.
+        drained = {each.name for each in context.view.intents if each.wanted == "drained"}
+        return _with_standbys(context, _with_fencing(context, body, {name, *drained}), name)
 
     return Computation(work)
 
@@ -126,7 +135,8 @@ def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
         note = f"{name} is the master: failover would begin only after a new master is elected"
         notes = [note] if name == context.view.master else []
         outcome = try_loss(context.view, context.snapshot, name)
-        return _with_standbys(context, _body(context, outcome, *notes), name)
+        body = _with_fencing(context, _body(context, outcome, *notes), {name})
+        return _with_standbys(context, body, name)
 
     return Computation(work)
 
@@ -172,6 +182,12 @@ def _simulate(context: CommandContext, command: Deferred[object]) -> DryRunBody:
         return _body(context, try_request(context.view, context.snapshot, wanted))
     except RequestRejectedError as rejected:
         raise CommandRejectedError(rejected.fault, str(rejected)) from None
+
+
+def _with_fencing(context: CommandContext, body: DryRunBody, off: set[str]) -> DryRunBody:
+    """Add the warning that switching off these hosts would stop self-fenced applications."""
+    warning = fencing_warning(context.view, context.snapshot, off)
+    return {**body, "warnings": [warning]} if warning else body
 
 
 def _with_standbys(context: CommandContext, body: DryRunBody, host: str) -> DryRunBody:

@@ -205,7 +205,9 @@ class SupervisordWatch:
         instructions = self._link.instructions
         if instructions is None or instructions.silent_ms:
             return {}
-        enabled = (each for each in instructions.programs if not each.is_disabled)
+        enabled = (
+            each for each in instructions.programs if not (each.is_disabled or each.is_paused)
+        )
         return {each.namespec: each for each in enabled if each.is_service or each.self_fence_s}
 
     def _end(self, name: str, run: Run, cause: ProcessCause = BY_NOTHING) -> None:

@@ -55,8 +55,10 @@ def drain(
 
     A scheduled job finishes its run first, and its colocated application moves after that.
 
-    A program keeps running on the host if no other host can run it, if it is disabled, or if its
-    rule requires a copy on every host. The command lists these programs and exits with status 1.
+    A program keeps running on the host if no other host can run it, if it is disabled or paused, or
+    if its rule requires a copy on every host. The command lists these and exits with status 1.
+
+    It warns if self-fenced applications would stop once the drained hosts are switched off.
 
     If a program would start on an outdated or unfit host, the command asks for confirmation.
     Without a terminal it then fails, unless you pass --yes.

@@ -154,6 +154,7 @@ def _show(found: DryRunBody, as_json: bool) -> None:
     lines += [f"not running afterwards: {', '.join(found['down'])}"] if found["down"] else []
     lines += [f"problem: {text}" for text in found["problems"]]
     lines += [f"warning: {text}" for text in found.get("risks", ())]
+    lines += [f"warning: {text}" for text in found.get("warnings", ())]
     lines += [f"note: {text}" for text in found["notes"]]
     for name, body in found.get("standbys", {}).items():
         lines.append(f"ready standbys of {name}: {ready_text(body, len(body['ready']))}")

@@ -27,11 +27,14 @@ def confirm_move(agent: AgentClient, preview: Callable[[], DryRunBody], *, yes: 
         CommandError: the operator declined, or there is no terminal on which to ask.
     """
     try:
-        risks = _examined_preview(agent, preview).get("risks", [])
+        plan = _examined_preview(agent, preview)
     except CommandError:
         return  # the command itself reports why it is rejected
 
-    if not risks:
+    for warning in plan.get("warnings", ()):
+        print(f"warning: {printable(warning)}", file=sys.stderr)
+
+    if not (risks := plan.get("risks")):
         return
     text = printable("; ".join(risks))
     if yes:

@@ -123,6 +123,9 @@ class AgentConnection:
         if action in ("move", "keep"):
             (agent.move_process if action == "move" else agent.keep_copy)(name, host)
             return ". ".join([f"{name} is running on {host}", *notes])
+        if action in ("pause", "resume"):
+            (agent.pause if action == "pause" else agent.resume)(applications=name)
+            return f"{name} is {action}d"
         if action == "start":
             outcome = agent.start_programs(name, address=host)
         elif action == "stop":

@@ -15,8 +15,9 @@ from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.panels import DetailPanel, KeysPanel, Panel, TailPanel, WhyPanel
 from supvisors.cli.top.tables import Subject
 from supvisors.cli.top.views import RowFilter, views_of
+from supvisors.domain.notice import APPLICATION_PAUSED
 
-ACTIONS: Final = {"s": "start", "x": "stop", "r": "restart", "m": "move", "c": "keep"}
+ACTIONS: Final = {"s": "start", "x": "stop", "r": "restart", "m": "move", "c": "keep", "p": "pause"}
 FILTER_LENGTH_MAX: Final = 200
 _STEPS: Final = {"j": 1, "down": 1, "k": -1, "up": -1, "home": -sys.maxsize, "end": sys.maxsize}
 _PAGES: Final = {"pagedown": 1, "pageup": -1}
@@ -109,7 +110,7 @@ class Controller:
                 self._close()
             case "tab" if isinstance(self.panel, TailPanel):
                 self._open(self.panel.other_channel())
-            case "enter" | "l" | "w" | "s" | "x" | "r" | "m" | "c":
+            case "enter" | "l" | "w" | "s" | "x" | "r" | "m" | "c" | "p":
                 self._apply(key, (self.panel or self.view).subject)
 
     def _sort(self, *, reverses: bool) -> None:
@@ -124,6 +125,8 @@ class Controller:
             self.hint = "Select a row first, with j or k"
         elif key == "enter":
             self._open(DetailPanel(self.model, subject))
+        elif key == "p":
+            self._confirm_pause(subject)
         elif key not in ACTIONS and subject[0] == "process":
             self._open((TailPanel if key == "l" else WhyPanel)(agent, subject[1]))
         # even a start needs confirmation, in case "shop" is typed without /
@@ -135,6 +138,16 @@ class Controller:
             self.confirmation = Confirmation(ACTIONS[key], subject)
         else:
             self.hint = "Select a process or an application to use this key"
+
+    def _confirm_pause(self, subject: Subject) -> None:
+        """Ask whether to pause an application, or to resume it if it is paused."""
+        if subject[0] != "application":
+            self.hint = "Select an application to use this key"
+            return
+
+        warnings = {(e["code"], e["subject"]) for e in self.model.summary["warning_details"]}
+        is_paused = (APPLICATION_PAUSED, f"application:{subject[1]}") in warnings
+        self.confirmation = Confirmation("resume" if is_paused else "pause", subject)
 
     def _confirm_process_action(self, action: str, subject: Subject) -> None:
         name = subject[1]

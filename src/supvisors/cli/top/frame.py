@@ -36,6 +36,12 @@ MARGIN_LINES: Final = 5
 #: The minimum terminal width for showing a panel beside the view instead of in its place.
 SPLIT_WIDTH: Final = 164
 COMMANDS_SHOWN_MAX: Final = 3
+_CONSEQUENCES: Final = {
+    "stop": "It stays stopped until an operator starts it.",
+    "keep": "The other copies will be stopped.",
+    "pause": "It keeps running, but does not fail over until an operator resumes it.",
+    "resume": "It fails over again, and leaves drained hosts.",
+}
 
 
 def frame(controller: Controller, width: int, height: int) -> list[Line]:
@@ -174,11 +180,7 @@ def _confirmation_prompt(
     model: ClusterModel, confirmation: Confirmation, width: int
 ) -> Iterator[Line]:
     kind, name = confirmation.subject
-    consequence = (
-        "It stays stopped until an operator starts it." if confirmation.action == "stop" else ""
-    )
-    if confirmation.action == "keep":
-        consequence = "The other copies will be stopped."
+    consequence = _CONSEQUENCES.get(confirmation.action, "")
     if kind == "application" and name in model.cluster.applications:
         copies = copies_text(model.summary["application_copies"].get(name))
         current_state = f"Running copies: {copies or 'unknown'}."

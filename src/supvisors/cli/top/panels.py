@@ -52,6 +52,7 @@ KEYS: Final = (
     ("s", "start (asks for confirmation)"),
     ("x", "stop (asks for confirmation)"),
     ("r", "restart (asks for confirmation)"),
+    ("p", "pause or resume an application (asks for confirmation)"),
     ("m", "move a process to another host (asks for confirmation)"),
     ("c", "keep one copy of a process in conflict (asks for confirmation)"),
     ("?", "show this help"),

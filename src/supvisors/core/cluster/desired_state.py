@@ -321,13 +321,14 @@ class DesiredStates:
         self.compare_with_table(key)
 
         is_new = (after.is_stopped, after.is_disabled) != (before.is_stopped, before.is_disabled)
+        is_new |= after.is_paused != before.is_paused
         if is_new or overridden(before, after) is not None:
             self._news.append((before, after))
 
     def take_news(self) -> list[tuple[DesiredState, DesiredState]]:
         """Return and clear the changes of desired state that operators see in the history.
 
-        Each is an (old, new) pair of records. Either a program's stopped or disabled flag has
+        Each is an (old, new) pair of records. Either the stopped, disabled or paused flag has
         changed, or a command arrived after a later command had already overridden it.
         """
         news = self._news

@@ -131,7 +131,7 @@ def _host_after_failure(cluster: Cluster, alone: Application, slot: Slot, start:
     The hosts take turns, so that a backup finds the only one whose disk is not full.
     """
     run = slot.run
-    if run is None or run.address not in slot.candidates:
+    if run is None or run.address not in slot.candidates or slot.desired.is_paused:
         return ""
     if run.phase not in (Phase.CRASHED, Phase.START_FAILED):
         return ""

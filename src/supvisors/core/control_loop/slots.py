@@ -23,6 +23,7 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler.model import Cluster, Host, Slot
+from supvisors.core.reconciler.pauses import paused_rule
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -215,6 +216,8 @@ class Slots:
             is_only_on_excluded_hosts=process is not None and not (candidates or replica),
             excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
         )
+        if slot.desired.is_paused:
+            slot = replace(slot, rule=paused_rule(slot.rule))
         slot = self._with_marks(self._with_update(slot))
         if holder := self.floating_addresses.holder(slot):
             slot = _kept_stopped(slot, CauseKind.ADDRESS_TAKEN, holder)

@@ -6,7 +6,7 @@ Every start and stop succeeds, and all take equally long.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
@@ -171,7 +171,7 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
         if status.addresses == (host,)
     }
     only_there -= {s.namespec for each in applications for s in each.slots if s.rule.wait_exit}
-    if problem := _why_no_master(view, host):
+    if problem := _why_no_master(view, {host}):
         return DryRunOutcome(down=tuple(sorted(only_there)), problems=(problem,))
 
     def is_affected(status: Status) -> bool:
@@ -212,8 +212,29 @@ def _without(lost: Collection[str], application: Application) -> Application:
     return replace(application, slots=tuple(slots))
 
 
-def _why_no_master(view: ClusterView, lost: str) -> str:
-    left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - {lost}
+def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) -> str:
+    """Return a warning if applications would fence themselves without these hosts, or ''."""
+    running = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
+    if not _why_no_master(view, off) or running <= off:
+        return ""
+
+    _, applications = snapshot(None)
+    names = [
+        each.record.name
+        for each in applications
+        if any(run.self_fence_s for slot in each.slots for run in slot.live_runs)
+    ]
+    if not names:
+        return ""
+    return (
+        f"without {' and '.join(sorted(running & off))}, too few hosts are left for a master, so "
+        f"self-fencing would stop {', '.join(names)}. Hint: before you switch off another host, "
+        f"run 'supvisors pause {' '.join(names)}'"
+    )
+
+
+def _why_no_master(view: ClusterView, lost: Set[str]) -> str:
+    left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - lost
     voters = left.intersection(view.voters or left)
     if view.directors and not voters:
         return "no failover, because no director (a host that can become master) would be left"

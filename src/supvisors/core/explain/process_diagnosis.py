@@ -697,7 +697,7 @@ class ProcessDiagnosis:
         """Return why a slot is down, and a hint or ''. `newest` has the process's latest event."""
         if _shows_crash(process, outcome):
             reported = f"{history.why(process.infos[newest])}, on {newest.name}"
-            policy = texts.failure_policy(process.rule, Reason.CRASHED)
+            policy = texts.failure_policy(outcome.slot, Reason.CRASHED)
             return f"{reported}, and is not restarted {policy}", ""
 
         status = self._views.status(cluster, outcome)

@@ -11,6 +11,7 @@ from itertools import groupby
 from typing import Final
 
 from supvisors.core import rejections
+from supvisors.core.explain.pauses import release_hint
 from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.model import (
@@ -144,6 +145,8 @@ _COMMANDS: Final[Mapping[CauseKind, str]] = {
     CauseKind.SCALE: "scaled {target} to {count}",
     CauseKind.DRAIN: "drained {target}",
     CauseKind.UNDRAIN: "ended the drain of {target}",
+    CauseKind.PAUSE: "paused {target}",
+    CauseKind.RESUME: "resumed {target}",
     CauseKind.RESTORED_DRAIN: "restored the drain of {target} from a backup",
     CauseKind.CLUSTER_END: "requested a cluster {target}",
     CauseKind.CONFLICT: "resolved the conflict of {target}",
@@ -187,6 +190,7 @@ _RETRY: Final = _ERRORS + ", then 'supvisors start {name}'"
 _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
+_WITHOUT_HOST: Final = frozenset({Reason.HOST_LOST, Reason.HOST_SHUT_DOWN, Reason.NO_HOST_FITS})
 _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact, and it is not moved {policy}"
 _MOVES_APPLICATION: Final = " (it is required, so its application tries the other hosts in turn)"
@@ -452,7 +456,7 @@ def explain(cluster: Cluster, outcome: SlotOutcome, blocker: str = "") -> str:
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
-        policy=failure_policy(slot.rule, status.reason),
+        policy=failure_policy(slot, status.reason),
         last_failure=last_failure(outcome),
         next_attempt=_next_attempt(cluster, status),
         restart_limit=slot.rule.restart_limit,
@@ -481,6 +485,8 @@ def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
     reason = outcome.status.reason
     run = slot.run
 
+    if reason in _WITHOUT_HOST and slot.awaits_confirmation:
+        return "it is not started elsewhere, because it may still run on {host} after its pause"
     if reason is Reason.HOST_LOST and run is not None and run.phase is Phase.FENCED:
         return _FENCED
     if reason is Reason.NOT_REQUESTED and run is not None:
@@ -656,7 +662,7 @@ def _duplicates(outcome: SlotOutcome) -> list[str]:
 def _outdated_self_fence(slot: Slot) -> str:
     if not slot.has_outdated_self_fence:
         return ""
-    return f"; it does not have the self_fence {slot.rule.self_fence} of the rules yet"
+    return f"; it does not have its new self_fence of {slot.wanted_self_fence_s} s yet"
 
 
 def hint(
@@ -668,6 +674,9 @@ def hint(
         info_at: returns the last reported state for a namespec and a host.
     """
     slot = outcome.slot
+    if outcome.status.reason in _WITHOUT_HOST and (release := release_hint(slot)):
+        return release
+
     text = _feasible_hint(cluster, outcome, _hint_template(cluster, outcome))
     if slot.replica:
         text = text.replace("start {name}'", "start {name} --host {host}'")
@@ -764,6 +773,9 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
             f"{name} was left running on {hosts} because it is disabled and could not be "
             f"started again. Hint: run 'supvisors enable {name}' first"
         )
+    if hosts and is_drain and slot.desired.is_paused:
+        application = name.partition(":")[0]
+        return f"{application} stays on {hosts}, because it is paused. Hint: {release_hint(slot)}"
     if hosts and is_drain and slot.replica:
         return f"{name} stays on {hosts}: each host runs its own copy"
     return ""
@@ -800,6 +812,8 @@ def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) ->
 
 def local_rule(slot: Slot, cause: Cause) -> str:
     """Return the name of the rule for which `local_host` allows only one host."""
+    if slot.desired.is_paused or slot.awaits_confirmation:
+        return "the pause of its application"
     if slot.update:
         return "the trial of an update"
     return "autorestart" if cause.kind is CauseKind.AUTORESTART else "the starting strategy LOCAL"
@@ -907,13 +921,13 @@ def status_details(outcome: SlotOutcome, subject: Process | None = None) -> str:
         subject: the process that the status refers to, if any.
     """
     status = outcome.status
-    rule = outcome.slot.rule
+    slot = outcome.slot
     if status.reason is Reason.HALTED:
         return _details(status.cause)
     if status.state is State.BLOCKED and status.reason is not Reason.REQUIREMENT and subject:
         return _option("starting_failure_strategy", subject.rule)
-    option = _failure_policy(rule, status.reason)[1] if status.reason in _BY_POLICY else ""
-    return _option(option, rule) if option else ""
+    option = _failure_policy(slot, status.reason)[1] if status.reason in _BY_POLICY else ""
+    return _option(option, slot.rule) if option else ""
 
 
 def _option(name: str, rule: ProcessRule) -> str:
@@ -922,13 +936,17 @@ def _option(name: str, rule: ProcessRule) -> str:
     return f"{name} is {value.name}{default}"
 
 
-def failure_policy(rule: ProcessRule, reason: Reason) -> str:
+def failure_policy(slot: Slot, reason: Reason) -> str:
     """Return a "because ..." phrase for what follows a failure."""
-    return _failure_policy(rule, reason)[0]
+    return _failure_policy(slot, reason)[0]
 
 
-def _failure_policy(rule: ProcessRule, reason: Reason) -> tuple[str, str]:
+def _failure_policy(slot: Slot, reason: Reason) -> tuple[str, str]:
     """Return the phrase of `failure_policy`, and the name of the option that decides, if any."""
+    if slot.desired.is_paused:
+        return "because its application is paused", ""
+
+    rule = slot.rule
     if rule.start_mode is StartMode.BY_COMMAND:
         return "because it has autostart = false", ""
     if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:

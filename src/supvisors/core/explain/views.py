@@ -195,8 +195,8 @@ class Views:
                 name = slot.namespec
                 yield Notice(
                     "self_fence_outdated",
-                    f"{name} runs on {slot.run.address} without the self_fence "
-                    f"{slot.rule.self_fence} of the rules",
+                    f"{name} runs on {slot.run.address} without its new self_fence of "
+                    f"{slot.wanted_self_fence_s} s",
                     f"see 'supvisors cluster versions' and the log of that supervisord, or run "
                     f"'supvisors restart {name}'",
                     slot.replica,

@@ -12,6 +12,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.explain import texts
+from supvisors.core.explain.pauses import release_hint
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import (
     APPLICATION_STARTS,
@@ -35,6 +36,7 @@ from supvisors.core.reconciler.model import (
     SlotOutcome,
     State,
 )
+from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.placement import (
     LOADING_MAX,
     Obstacle,
@@ -110,6 +112,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
         count=request.count,
         healthy_s=request.healthy_s,
         is_from_supervisorctl=request.is_from_supervisorctl,
+        reason=request.reason,
     )
 
 
@@ -138,6 +141,8 @@ class Requests:
             "move": self._move,
             "keep": self._keep,
             "scale": self._scale,
+            "pause": self._pause,
+            "resume": self._resume,
             "enable": lambda r, cause: (DesiredState(name, enable=cause) for name in r.names),
             "disable": lambda r, cause: (DesiredState(name, disable=cause) for name in r.names),
             "drain": lambda r, cause: (DesiredState("", name, stop=cause) for name in r.names),
@@ -170,6 +175,8 @@ class Requests:
 
         records = list(self._by_action[request.action](request, cause))
         if cause.address and (arriving := [each.name for each in records if each.move.timestamp]):
+            if request.action != "keep":  # that copy runs already
+                self._check_not_held(arriving, cause.address)
             self._check_fit_together(arriving, cause.address)
         self._check_placement(records, cause)
 
@@ -401,6 +408,35 @@ class Requests:
             return True
         is_there = any(each.name == host for each in process.alive)
         return process.rule.single and is_there and any(a.name != host for a in process.awake)
+
+    def _pause(self, request: Request, cause: Cause) -> _Records:
+        # The rules also name the applications whose hosts are all down.
+        known = {*self._control_loop.applications, *self._processes.rules.applications}
+        for name in request.names or sorted(filter(self._slots.is_managed, known)):
+            yield DesiredState(name, pause=replace(cause, subject=name))
+
+    def _resume(self, request: Request, cause: Cause) -> _Records:
+        host = cause.address
+        if host and not self._slots.cluster(may_act=False).host(host).is_gone:
+            text = (
+                f"nothing was resumed, because {host} still responds, or did so a few seconds ago. "
+                "Hint: start its agent, or switch it off and repeat the command"
+            )
+            raise RequestRejectedError("FAILED", text)
+
+        # An application that is already resumed may be waiting for the confirmation.
+        ever_paused = [each.name for each in self._desired if each.pause.timestamp]
+        for name in request.names or ever_paused:
+            yield DesiredState(name, resume=replace(cause, subject=name))
+
+    def _check_not_held(self, namespecs: Sequence[str], host: str) -> None:
+        """Reject a move or a start on a host if a pause holds the program on another one."""
+        for name in namespecs:
+            slot = self._control_loop.slot(slot_key(name))
+            held = held_host(self._control_loop.application(application_of(name), ()), slot)
+            if held not in ("", host):
+                text = f"{name} cannot run on {host}, because a pause keeps it on {held}"
+                raise RequestRejectedError("FAILED", f"{text}. Hint: {release_hint(slot)}")
 
     def _move(self, request: Request, cause: Cause) -> _Records:
         for process in map(self._find, request.names):
@@ -684,11 +720,9 @@ class Requests:
         cluster = self._slots.cluster(may_act=False)
         host = "" if cause.address else local_host(cluster, application, slot, cause)
         if host and texts.why_not(cluster, slot, host):
-            text = (
-                f"{slot.namespec}: {texts.no_local_host(cluster, slot, host, cause)}. Hint: "
-                "give the command on another host, or choose another strategy"
-            )
-            raise RequestRejectedError("FAILED", text)
+            text = f"{slot.namespec}: {texts.no_local_host(cluster, slot, host, cause)}"
+            usual = "give the command on another host, or choose another strategy"
+            raise RequestRejectedError("FAILED", f"{text}. Hint: {release_hint(slot) or usual}")
 
     def _check_starts_at_caller(
         self, request: Request, slots: Sequence[Slot], cause: Cause

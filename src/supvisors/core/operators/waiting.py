@@ -16,11 +16,19 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.explain import texts
+from supvisors.core.explain.pauses import why_not_in_effect
 from supvisors.core.protocol.inputs import RequestId
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CompleteRequest
-from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key, RunRecord
-from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, SlotOutcome, State
+from supvisors.core.protocol.records import (
+    Assignment,
+    Cause,
+    CauseKind,
+    DesiredState,
+    Key,
+    RunRecord,
+)
+from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, Slot, SlotOutcome, State
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState
 from supvisors.domain.notice import with_details
@@ -37,6 +45,9 @@ PROBLEMS_MAX: Final = 10
 _STOPS: Final = ("stop_process", "stop_application", "stop_all_applications")
 _OF_ALL_APPLICATIONS: Final = ("restart_sequence", "stop_all_applications")
 _RESTARTS: Final = ("restart_process", "rolling_restart", "restart_application")
+#: How long `pause` and `resume` wait for a host that reports but does not apply them.
+PAUSE_TIMEOUT_S: Final = 30.0
+
 _MOVES: Final = ("move", "keep")
 _AFTER_CRASH: Final = (CauseKind.CRASH, CauseKind.FAILURE_RESTARTS_APPLICATION)
 _REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
@@ -144,7 +155,12 @@ class WaitingRequests:
     def _result(self, wait: _Wait) -> CompleteRequest | None:
         if not self._control_loop.is_up_to_date:
             return None
+        if wait.request.action in ("pause", "resume"):
+            return self._pause_result(wait)
+        return self._programs_result(wait)
 
+    def _programs_result(self, wait: _Wait) -> CompleteRequest | None:
+        """Return the response to a command that starts or stops programs, once they settle."""
         # Check the slots that were unsettled last time first, which is much cheaper than all.
         while wait.unsettled:
             outcome = self._control_loop.get(wait.unsettled[-1])
@@ -175,6 +191,46 @@ class WaitingRequests:
         if wait.request.action == "drain":
             problems.insert(0, f"{wait.request.names[0]} is drained, but not everything has moved")
         return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", "; ".join(problems))
+
+    def _pause_result(self, wait: _Wait) -> CompleteRequest | None:
+        """Return the response to `pause` or `resume`, once the hosts have confirmed the change."""
+        is_pause = wait.request.action == "pause"
+        records = [
+            each
+            for each in self._desired
+            if (each.pause if is_pause else each.resume).timestamp >= wait.timestamp
+        ]
+
+        # The records arrive one by one from the master, but together in the table.
+        if not any(map(self._desired.is_stored, records)):
+            return None
+
+        names = wait.request.names or [each.name for each in records]
+        slots = [each.slot for name in names for each in self._control_loop.of_application(name)]
+        has_time = self._clock.now < wait.accepted_s + PAUSE_TIMEOUT_S
+        if has_time and any(map(self._is_fence_changing, slots)):
+            return None
+
+        cluster = self._slots.cluster(may_act=False)
+        found = (why_not_in_effect(cluster, slot, is_pause=is_pause) for slot in slots)
+        if problems := list(dict.fromkeys(filter(None, found))):
+            text = "; ".join(problems[:PROBLEMS_MAX])
+            return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", text)
+        return CompleteRequest(wait.request_id)
+
+    def _is_fence_changing(self, slot: Slot) -> bool:
+        """Return whether a program's host or the table is about to reflect a pause or its end."""
+        if slot.run is None:
+            return False
+        if self._slots.cluster(may_act=False).host(slot.run.address).state is HostState.LATE:
+            return True
+
+        # After `resume`, the next master must find the run fenced, or it would not replace it.
+        stored = self._table.stored.get(slot.key)
+        is_suspended = isinstance(stored, Assignment) and stored.run.is_fence_suspended
+        if is_suspended != slot.run.is_fence_suspended:
+            return True
+        return slot.has_outdated_self_fence and self._is_reachable(slot.run)
 
     def _outcomes(self, wait: _Wait) -> Iterator[SlotOutcome]:
         """Yield the `reconcile()` outcome of each program or replica that a request concerns."""

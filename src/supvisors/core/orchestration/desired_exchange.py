@@ -181,7 +181,7 @@ class DesiredExchange:
                 self._calls.send_desired_state(master, batch)
 
     def _note(self, before: DesiredState, after: DesiredState) -> None:
-        """Add the beginning or the end of a stop, disable or drain to the history."""
+        """Add the beginning or the end of a stop, disable, pause or drain to the history."""
         if (late := overridden(before, after)) is not None:
             self._outbox.note(
                 "command overridden",
@@ -195,6 +195,9 @@ class DesiredExchange:
         if after.is_disabled != before.is_disabled:
             cause = max(after.enable, after.disable)
             state = "disabled" if after.is_disabled else "enabled"
+        elif after.is_paused != before.is_paused:
+            cause = max(after.pause, after.resume)
+            state = "paused" if after.is_paused else "resumed"
         else:
             cause = max(after.start, after.stop)
             stopped = "stopped" if after.name else "drained"

@@ -268,7 +268,18 @@ class HostInstructions:
             return instruction if instruction != replace(default, namespec=namespec) else None
 
         instruction = self._with_location(instruction, rule, desired)
-        return self._with_rule(with_checks(instruction, rule), rule)
+        instruction = self._with_rule(with_checks(instruction, rule), rule)
+        if not desired.is_paused:
+            return instruction
+
+        # The master may be gone for hours, so Supervisor handles all exits by itself.
+        return replace(
+            instruction,
+            is_paused=True,
+            reports_crashes=False,
+            defers_autorestart=False,
+            counts_failures=False,
+        )
 
     def _with_location(
         self, instruction: Instruction, rule: ProcessRule, desired: DesiredState

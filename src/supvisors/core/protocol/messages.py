@@ -463,6 +463,8 @@ ActionWithoutName = Literal[
     "restore",
     "begin_deployment",
     "cancel_deployment",
+    "pause",
+    "resume",
 ]
 ActionWithOneName = Literal[
     "start_application",
@@ -487,6 +489,8 @@ ActionWithNames = Literal[
     "enable",
     "disable",
     "remove_address",
+    "pause",
+    "resume",
 ]
 RequestAction = Literal[ActionWithoutName, ActionWithOneName, ActionWithNames]
 
@@ -527,6 +531,8 @@ class Request:
         by: the ID of the request: the host at which it was issued, and its number there.
         entry: for `add_address`, the new host's endpoint and key.
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
+            For `resume`, the host that is confirmed to be off.
+        reason: for `pause`. Without `names`, both commands apply to all applications.
         operator: the name that the operator gave, if any.
         rules: for `apply_rules` and `begin_deployment`, the new rules without their timestamp.
         replaces: the timestamp of the stored rules on which they are based, or None for any.
@@ -565,6 +571,7 @@ class Request:
     is_from_supervisorctl: bool = False
     deployment: Deployment | None = None
     steps: tuple[HostStep, ...] = ()
+    reason: Text = ""
 
     @property
     def is_large(self) -> bool:

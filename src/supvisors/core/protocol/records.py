@@ -49,6 +49,8 @@ class CauseKind(StrEnum):
     SCALE = "scale"
     DRAIN = "drain"
     UNDRAIN = "undrain"
+    PAUSE = "pause"
+    RESUME = "resume"
     #: A drain from a backup. It prevents new starts on the host, but moves no running program.
     RESTORED_DRAIN = "restored_drain"
     CLUSTER_END = "cluster_end"
@@ -106,6 +108,7 @@ class Cause:
             a scheduled job, its due time in POSIX seconds.
         healthy_s: for a rolling restart, how long each new process must run without a failure.
         is_from_supervisorctl: see `Request`.
+        reason: the operator's explanation of a pause.
     """
 
     timestamp: int = 0
@@ -121,6 +124,7 @@ class Cause:
     count: Count = 0
     healthy_s: Count = 0
     is_from_supervisorctl: bool = False
+    reason: Text = ""
 
     @property
     def accepted_by(self) -> str:
@@ -184,6 +188,7 @@ class DesiredState:
         arguments: `arguments.arguments` is added to the command line until the next stop.
         scale, surplus: the latest `scale` of the process's program, and the latest one that left
             this process above the count.
+        pause, resume: of an application. `resume.address` is a host that is confirmed to be off.
     """
 
     name: str
@@ -197,6 +202,8 @@ class DesiredState:
     arguments: Cause = NO_CAUSE
     scale: Cause = NO_CAUSE
     surplus: Cause = NO_CAUSE
+    pause: Cause = NO_CAUSE
+    resume: Cause = NO_CAUSE
 
     @property
     def key(self) -> Key:
@@ -215,6 +222,8 @@ class DesiredState:
             self.arguments,
             self.scale,
             self.surplus,
+            self.pause,
+            self.resume,
         )
 
     @property
@@ -235,6 +244,10 @@ class DesiredState:
     @property
     def is_disabled(self) -> bool:
         return self.disable.timestamp > self.enable.timestamp
+
+    @property
+    def is_paused(self) -> bool:
+        return self.pause.timestamp > self.resume.timestamp
 
     @property
     def is_surplus(self) -> bool:
@@ -289,6 +302,7 @@ class RunRecord:
         self_fence_s: the longest one that its host may have, or 0 if it may have none.
         next_self_fence_s, fence_change: the value of a change that its host has yet to confirm,
             or None, and the number of the latest change. See `reconciler/fence_changes.py`.
+        is_fence_suspended: a pause has taken its `self_fence` away; see `reconciler/pauses.py`.
         stop_wait_s: the `stopwaitsecs` of a self-fenced run that was recorded only after a new
             supervisord had adopted it, otherwise 0.
         was_late: it has missed the deadline of its readiness check, so its start has failed. It
@@ -328,6 +342,7 @@ class RunRecord:
     disturbance: Disturbance = Disturbance.NONE
     next_self_fence_s: PermitSeconds | None = None
     fence_change: Count = 0
+    is_fence_suspended: bool = False
 
     @property
     def latest_self_fence_s(self) -> int:

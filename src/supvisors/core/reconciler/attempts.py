@@ -78,7 +78,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     """Return why, when and on which host a program that is down would start."""
     cause = start_cause(cluster, application, slot)
     assignment = slot.assignment
-    if assignment is None or _starts_afresh(slot, assignment.run):
+    if assignment is None or _starts_afresh(cluster, slot, assignment.run):
         return Attempt(cause, host_for(cluster, application, slot, cause))
 
     run = assignment.run
@@ -115,8 +115,11 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     )
 
 
-def _starts_afresh(slot: Slot, run: RunRecord) -> bool:
+def _starts_afresh(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
     """Return whether a command or an update has followed a run, so its failures are forgotten."""
+    # Nothing retries a paused program, but a new supervisord would start one that was FATAL.
+    if slot.desired.is_paused and has_rebooted(cluster, run):
+        return True
     return run.generation < slot.desired.generation or run.phase is Phase.STOPPED_BY_UPDATE
 
 

@@ -73,10 +73,10 @@ def _is_still_wanted(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -> 
     if slot.partner_on(cluster.node(run.address)) and run.cause.kind is not CauseKind.MANUAL_START:
         return False
 
-    # Its host was drained. A replica stays there, and so does a program that returns to that host
-    # because it has failed everywhere else.
+    # Its host was drained. A replica or a paused program stays there, and so does one that returns
+    # to that host because it has failed everywhere else.
     drain = cluster.host(run.address).drain
-    return drain is None or bool(slot.replica) or run.cause == drain
+    return drain is None or bool(slot.replica) or slot.desired.is_paused or run.cause == drain
 
 
 def _stops_of_excluded_copies(cluster: Cluster, slot: Slot) -> Iterator[Command]:

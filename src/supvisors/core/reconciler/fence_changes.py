@@ -1,4 +1,4 @@
-"""Gives a running program the `self_fence` of new rules, without a restart.
+"""Gives a running program the `self_fence` of new rules or of a pause, without a restart.
 
 A master replaces the run of a silent host after the stored `RunRecord.self_fence_s`. That time must
 never be shorter than one which the host has, or can still receive. A change therefore has three
@@ -26,10 +26,11 @@ def with_fence_change(cluster: Cluster, slot: Slot, record: RunRecord, reported:
     record = _with_confirmation(record, reported)
 
     # Without stored rules, a new master may simply have an old rules file, or an invalid one.
-    if not (cluster.may_act and cluster.rules_at and record.is_active):
+    is_deliberate = cluster.rules_at or slot.desired.is_paused or record.is_fence_suspended
+    if not (cluster.may_act and is_deliberate and record.is_active):
         return record
 
-    wanted_s = slot.rule.self_fence
+    wanted_s = slot.wanted_self_fence_s
     if wanted_s == record.latest_self_fence_s:
         return record
     return replace(

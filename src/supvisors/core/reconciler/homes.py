@@ -65,9 +65,15 @@ class Homes:
         usable = []
         for name in hosts:
             host = self._cluster.host(name)
-            if host.drain is None and (host.accepts_starts or host.state is HostState.LATE):
+            if host.drain is not None and not self._is_paused_at(name):
+                continue
+            if host.accepts_starts or host.state is HostState.LATE:
                 usable.append(name)
         return usable
+
+    def _is_paused_at(self, host: str) -> bool:
+        is_home = self.place_of(host) == self._record.home
+        return is_home and any(slot.desired.is_paused for slot in self._slots)
 
     def is_pinned(self, slot: Slot) -> bool:
         """Return whether a program is optional, and has other `addresses` than its application."""
@@ -343,7 +349,7 @@ class Homes:
         moves = sorted(filter(None, map(placement.pending_move, self._slots)), reverse=True)
         preferred = [self.place_of(move.address) for move in moves]
 
-        # An init job may have prepared its host, for example by mounting a disk.
+        # An init job may have prepared its host, for example by unpacking a release.
         preferred += [self.place_of(job.address) for job in self.completed_jobs()]
 
         # The programs may have data in the previous home. The strategy chooses again only if an

@@ -334,12 +334,23 @@ class Slot:
         return run if is_same else None
 
     @property
+    def awaits_confirmation(self) -> bool:
+        """Whether it is down after a pause, and its host is not known to be off."""
+        is_suspended = self.run is not None and self.run.is_fence_suspended
+        return is_suspended and not self.live_runs and not self.desired.is_paused
+
+    @property
+    def wanted_self_fence_s(self) -> int:
+        """The `self_fence` that its runs should have now."""
+        return 0 if self.desired.is_paused else self.rule.self_fence
+
+    @property
     def has_outdated_self_fence(self) -> bool:
-        """Whether its active run may have another `self_fence` than its rule."""
+        """Whether its active run may have another `self_fence` than it should."""
         run = self.active_run
         if run is None:
             return False
-        return run.next_self_fence_s is not None or run.self_fence_s != self.rule.self_fence
+        return run.next_self_fence_s is not None or run.self_fence_s != self.wanted_self_fence_s
 
     @property
     def is_excluded_replica(self) -> bool:

@@ -27,6 +27,7 @@ Some programs of a colocated application follow the others:
 A reason is not enough. Nothing moves that could not start again: it must have a next host, must not
 be disabled, and must have its `requires` met. Case 5 does not repeat an init job that has only just
 completed. The drain of a colocated application waits for a scheduled job that runs on its host.
+A paused application never moves; see `pauses.py`.
 
 A failure that an operator has caused is no reason for cases 2 and 3, because it would happen on any
 host. That is one which directly follows a restart, a signal, an update or the stop of another
@@ -136,6 +137,8 @@ def _cause_to_leave_host(
     """Return the move, drain or dead supervisord for which a run must leave its host (case 1)."""
     # A replica belongs to its host. A disabled or unmanaged program would not start again.
     if slot.replica or slot.desired.is_disabled or not application.is_managed:
+        return None
+    if slot.desired.is_paused:
         return None
 
     if is_moved_away(slot, run):
@@ -751,6 +754,9 @@ def required_programs_work(outcomes: Sequence[SlotOutcome]) -> bool:
 
 def _ties_to_home(slot: Slot) -> bool:
     """Return whether a program forbids case 3, and the early stop of the slow programs."""
+    if slot.desired.is_paused:
+        return True
+
     # An operator has stopped the database, so the host is not to blame if the server fails.
     if slot.rule.required and _is_stopped(slot):
         return True

@@ -14,6 +14,7 @@ from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRec
 from supvisors.core.reconciler.fence_changes import with_fence_change
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.moves import after_survival
+from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import unreported_start
 from supvisors.core.reconciler.runs import (
     fenced_s,
@@ -504,8 +505,9 @@ def _with_unhealthy_hosts(
 def _with_progress(
     cluster: Cluster, application: Application, slot: Slot, assignment: Assignment
 ) -> Assignment:
-    """Record the commands that the assigned run satisfies, and the end of its probation."""
+    """Record the commands that the assigned run satisfies, its pause and its probation."""
     run = _satisfying_commands(application, slot, assignment.run)
+    run = with_suspension(cluster, slot, run)
 
     # The new run of a rolling restart has been ready, and unchanged, for its healthy time.
     if run.probation_s and run == slot.run and run.is_active and slot.is_ready(run):

@@ -16,6 +16,7 @@ from supvisors.core.reconciler.model import (
     HostState,
     Slot,
 )
+from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.runs import has_rebooted
 from supvisors.domain.model import Distribution, StartingStrategy
 from supvisors.domain.runs import Defect, Phase
@@ -101,8 +102,13 @@ def obstacle(
 
 
 def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
-    """Return whether a replica may restart on a drained host, because the drain left it running."""
+    """Return whether a program may restart on a drained host, because the drain left it there."""
     run = slot.run
+
+    # `held_host` or the home of its application keeps it from any other drained host.
+    if slot.desired.is_paused:
+        return run is not None or slot.home is not None
+
     if not slot.replica or run is None or run.generation < slot.desired.stop.timestamp:
         return False
 
@@ -167,7 +173,9 @@ def is_removed(cluster: Cluster, slot: Slot) -> bool:
 
 
 def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
-    """Return the only host that LOCAL, `autorestart` or an update allows, or '' for any."""
+    """Return the only host that a pause, an update, LOCAL or `autorestart` allows, or ''."""
+    if held := held_host(application, slot):
+        return held
     run = slot.run
 
     # A release that fails must not spread to the standbys, so a program stays on the host that is

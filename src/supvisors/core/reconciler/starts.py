@@ -18,6 +18,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.observe import as_replaced, with_self_fence
+from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import pending_reserve
 from supvisors.core.reconciler.runs import has_crashed, has_rebooted
 from supvisors.domain.immutable import replace
@@ -87,13 +88,14 @@ def _with_new_run(
         previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
         disturbance=_inherited_disturbance(cluster, slot, host),
     )
+    run = with_self_fence(cluster, slot, run, slot.wanted_self_fence_s)
 
     # The runs on lost hosts are remembered, so that they can be stopped if their hosts return.
     previous = slot.assignment or Assignment(slot.namespec, slot.replica, run)
     assignment = Assignment(
         namespec=slot.namespec,
         replica=slot.replica,
-        run=with_self_fence(cluster, slot, run, slot.rule.self_fence),
+        run=with_suspension(cluster, slot, run),
         others=tuple(as_replaced(cluster, lost) for lost in previous.presumed_runs),
         failed_hosts=attempt.failed_hosts,
         restart_attempts=attempt.restart_attempts,

@@ -696,7 +696,7 @@ class RunControl:
 
     def _is_self_fenced(self, namespec: str) -> bool:
         run = self.tracker.run(namespec)
-        return run is not None and run.self_fence_s > 0
+        return bool(self.tracker.instruction(namespec).self_fence_s or (run and run.self_fence_s))
 
     def _record_family(self, hooks: ProcessHooks, *, is_unhealthy: bool = False) -> None:
         """Find a process's descendants before it is stopped, while it is still their ancestor."""

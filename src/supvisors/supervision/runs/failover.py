@@ -152,7 +152,7 @@ class FailoverPolicy:
         if instruction.assigned_to:
             is_known = self._conditions.has_master and not instruction.is_held
             return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
-        if instruction.self_fence_s:
+        if self._conditions.needs_permit(self._programs.get(namespec)):
             return Rejection.SELF_FENCED
         has_left = any(map(self._has_left, self._unit_of(namespec)))
         was_here = instruction.is_assigned_here or self._programs.get(namespec).run is not None

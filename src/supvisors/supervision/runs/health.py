@@ -242,6 +242,8 @@ class HealthTracker:
             return None
         if self._conditions.leaving is not None or instruction.is_disabled or program.is_on_test:
             return None
+        if instruction.is_paused:
+            return None
 
         recent_s = self._recent_restarts_s(program)
         since_s = program.health_since_s

@@ -59,8 +59,9 @@ class Permit:
         if run.self_fence_s and self.has_expired(run.self_fence_s, now_s):
             return False
 
-        # The host asks for renewals at the rate that its own rules need.
-        if command.self_fence_s != self._conditions.instruction(namespec).self_fence_s:
+        # The host must know of the same rules and pause, on which its renewals and starts depend.
+        instruction = self._conditions.instruction(namespec)
+        if command.self_fence_s != (0 if instruction.is_paused else instruction.self_fence_s):
             return False
 
         # A healthy program must not be fenced because the first renewal is still on its way.

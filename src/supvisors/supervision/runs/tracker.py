@@ -194,7 +194,7 @@ class RunTracker:
         program = self.programs.get(namespec)
         if rejection := self.conditions.obstacle(program):
             return rejection
-        if self.instruction(namespec).self_fence_s:
+        if self.conditions.needs_permit(program):
             return Rejection.SELF_FENCED
         overrides = is_trusted and self.conditions.instructions.may_override_stops
         if not overrides and self.conditions.is_stopped(program):

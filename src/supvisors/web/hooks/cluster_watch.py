@@ -3,7 +3,8 @@
 Every HTTP server detects each change, but only the notifier sends it. The notifier is the master.
 If there is no master, alerts matter most, so the first RUNNING host takes over. A new notifier also
 sends the changes that its predecessor may have missed. The incomplete state of a starting agent is
-not reported.
+not reported. Neither are the changes of a paused application; after its pause, the hooks receive
+only what differs from before.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
+from supvisors.api.results import WarningBody
 from supvisors.config.hooks import HOOK_STATES
 from supvisors.domain.model import (
     AddressState,
@@ -24,6 +26,7 @@ from supvisors.domain.model import (
     HealthStatus,
     ProcessStatus,
 )
+from supvisors.domain.notice import APPLICATION_PAUSED
 from supvisors.web.feed.messages import Subject, subject_of
 from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
@@ -51,6 +54,7 @@ class ClusterWatch:
 
     Attributes:
         known: the last notification text for each object. The caller saves it across restarts.
+        paused: the names of the paused applications.
         was_notifier: whether this host was the most recent notifier. If so, no other host has
             reported the changes that occurred while this HTTP server was down.
     """
@@ -71,6 +75,7 @@ class ClusterWatch:
         self._cluster = cluster
         self._headers = headers
         self.known = known
+        self.paused: set[str] = set()
         self._local = ""
         self._notifier = ""
         self._is_watching = False
@@ -95,6 +100,8 @@ class ClusterWatch:
         )
         self._change_notifier(now_ms, notifier if summary.agent else "")
         self._is_watching &= summary.agent
+        if summary.agent:
+            self._follow_pauses(now_ms, summary)
         if self._notifier and not self._is_watching:
             self._is_watching = True
             for body, _ in self._cluster.statuses():
@@ -104,6 +111,20 @@ class ClusterWatch:
         if self._is_watching and "warnings" in self._headers:
             self._pending.extend((each, False) for each in self._warnings(now_ms, summary))
         return self._release()
+
+    def _follow_pauses(self, now_ms: int, summary: ClusterSummary) -> None:
+        pauses = (each for each in summary.warning_details if each["code"] == APPLICATION_PAUSED)
+        paused = set(map(_application_of, pauses))
+        resumed = self.paused - paused
+        self.paused = paused
+        if not resumed or not self._is_watching:
+            return
+
+        for body, _ in self._cluster.statuses():
+            if subject_of(body).application in resumed:
+                self._compare(now_ms, body)
+        for name in sorted(resumed - self._cluster.alarms.keys()):
+            self._compare(now_ms, AlarmStatus(name, AlarmState.HEALTHY), report_new=False)
 
     def _fallback_notifier(self) -> str:
         """Return the first RUNNING host by name, or '' while any host is still UNKNOWN."""
@@ -142,6 +163,9 @@ class ClusterWatch:
         subject = subject_of(body)
         if subject.header not in self._headers or subject.state not in HOOK_STATES[subject.header]:
             return
+        if subject.application in self.paused:
+            return
+
         name = subject.process or subject.application or "".join(subject.addresses) or "Supvisors"
         key = f"{subject.header} {name}"
         if isinstance(body, HealthStatus):
@@ -181,8 +205,13 @@ class ClusterWatch:
         return 0
 
     def _warnings(self, now_ms: int, summary: ClusterSummary) -> Iterator[Notification]:
-        keys = (_WARNING + each["id"] for each in summary.warning_details)
-        present = dict(zip(keys, summary.warnings, strict=False))
+        present = {}
+        for details, text in zip(summary.warning_details, summary.warnings, strict=False):
+            # A warning from before a pause must not appear to be resolved by it.
+            key = _WARNING + details["id"]
+            if key in self.known or _application_of(details) not in self.paused:
+                present[key] = text
+
         missing = (key for key in self.known if key.startswith(_WARNING) and key not in present)
         self._missing_ms = {key: self._missing_ms.get(key, now_ms) for key in missing}
         over = [key for key, since_ms in self._missing_ms.items() if now_ms >= since_ms + CLEAR_MS]
@@ -198,6 +227,12 @@ class ClusterWatch:
         for state, text in changes:
             notification_id = id_of("warnings", text, self._local, now_ms)
             yield Notification(notification_id, now_ms, Subject("warnings", state), text)
+
+
+def _application_of(warning: WarningBody) -> str:
+    """Return the application that a warning or its process belongs to, or ''."""
+    kind, _, name = warning["subject"].partition(":")
+    return name.partition(":")[0] if kind in ("application", "process") else ""
 
 
 def _details(body: Body) -> str:

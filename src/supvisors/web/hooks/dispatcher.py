@@ -215,7 +215,9 @@ class HookDispatcher:
         is_new_gap = message.event == "gap" and abs(now_ms() - self._gap_ms) > SAME_GAP_MS
         if message.event == "event" or is_new_gap:
             self._gap_ms = now_ms() if is_new_gap else 0
-            self._enqueue([notification_from_event(message, self._feed.summary.address)])
+            notification = notification_from_event(message, self._feed.summary.address)
+            if notification.subject.application not in self._cluster_watch.paused:
+                self._enqueue([notification])
         # Omit the ring buffer position, so that the file is not rewritten while no events occur.
         if message.id is not None:
             self._store.state.after = message.id._replace(stream=NO_ID, number=0)

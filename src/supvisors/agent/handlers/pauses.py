@@ -1,0 +1,52 @@
+"""The commands that pause and resume applications for planned maintenance."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import Request
+
+REASON_LENGTH_MAX: Final = 200
+
+
+def pause(context: CommandContext, applications: str, reason: str) -> Deferred[bool]:
+    """Keep applications on their hosts, without failover, self-fencing or health restarts."""
+    if len(reason) > REASON_LENGTH_MAX or not reason.isprintable():
+        text = f"the reason must be one line of at most {REASON_LENGTH_MAX} printable characters"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
+
+    names = _names(context, applications)
+    for name in names:
+        if not context.rules.is_managed(name):
+            raise CommandRejectedError(
+                "FAILED",
+                f"nothing was paused, because {name} has no rules, so the cluster neither moves "
+                "nor fences it. Hint: leave it out",
+            )
+
+    lookup.check_upgraded(context.view, "nothing was paused")
+    return _send(context, Request("pause", names, reason=reason))
+
+
+def resume(context: CommandContext, applications: str, confirm_off: str) -> Deferred[bool]:
+    """End the pause of applications."""
+    if confirm_off:
+        lookup.check_address(context.addresses, confirm_off)
+    return _send(context, Request("resume", _names(context, applications), address=confirm_off))
+
+
+def _names(context: CommandContext, applications: str) -> tuple[str, ...]:
+    """Return the names in a list, after checking that they exist. An empty result means all."""
+    names = tuple(dict.fromkeys(applications.split()))
+    for name in names:
+        lookup.application(context.view, name)
+    return names
+
+
+def _send(context: CommandContext, request: Request) -> Deferred[bool]:
+    lookup.check_master(context.view)
+    lookup.check_quorum(context.view)
+    return Deferred(lambda request_id: MasterRequest(request_id, request))

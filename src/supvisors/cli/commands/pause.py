@@ -1,0 +1,95 @@
+"""`supvisors pause` and `supvisors resume`."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from supvisors.cli.command_table import top_level
+from supvisors.cli.remote import server
+from supvisors.cli.remote.invoke import print_result
+from supvisors.cli.remote.names import JsonOption, complete_address, complete_name
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
+
+ApplicationsArgument = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="[APPLICATION]...",
+        help="The default is all applications.",
+        show_default=False,
+        autocompletion=complete_name,
+    ),
+]
+
+
+@top_level("Manage hosts", 32)
+def pause(
+    applications: ApplicationsArgument = None,
+    reason: Annotated[
+        str,
+        typer.Option(
+            "--reason", metavar="TEXT", help="Show this text in the status.", show_default=False
+        ),
+    ] = "",
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Keep applications where they are during maintenance.
+
+    A paused application keeps running, and behaves as under plain Supervisor. It does not move,
+    fail over or fence itself, and a failed check restarts nothing. Supervisor's autorestart works,
+    and so do start, stop and restart. Hooks send nothing about it.
+
+    The command needs a master. When it has returned, you can stop agents, switch off the other
+    hosts or interrupt the network. 'supvisors status' warns until you run 'supvisors resume'.
+    """
+    names = _joined(applications)
+    with waiting_for("the hosts to apply the pause"):
+        server.connect(conf).pause(applications=names, reason=reason)
+
+    undo = f"supvisors resume {names}".rstrip()
+    print_result("pause", True, f"{_subject(applications)} paused, until '{undo}'", as_json)
+
+
+@top_level("Manage hosts", 34)
+def resume(
+    applications: ApplicationsArgument = None,
+    confirm_off: Annotated[
+        str,
+        typer.Option(
+            "--confirm-off",
+            metavar="HOST",
+            help="Confirm that this host is switched off, so that its programs may fail over.",
+            show_default=False,
+            autocompletion=complete_address,
+        ),
+    ] = "",
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """End a pause, so that applications fail over again.
+
+    The command returns when self-fencing is in effect again. Programs that are down are then
+    started, and those on drained hosts are moved.
+
+    A self-fenced program whose host cannot be reached may still be running there. It starts
+    elsewhere only after --confirm-off, and until then the command exits with status 1.
+    """
+    with waiting_for("the hosts to end the pause"):
+        server.connect(conf).resume(applications=_joined(applications), confirm_off=confirm_off)
+    print_result("resume", True, f"{_subject(applications)} resumed", as_json)
+
+
+def _joined(applications: list[str] | None) -> str:
+    # An unset variable in a script must not extend the command to all applications.
+    if not all(name.strip() for name in applications or ()):
+        raise typer.BadParameter("the name of an application is empty")
+    return " ".join(applications or ())
+
+
+def _subject(applications: list[str] | None) -> str:
+    if not applications:
+        return "all applications are"
+    return f"{', '.join(applications)} {'is' if len(applications) == 1 else 'are'}"

@@ -1,0 +1,79 @@
+"""The warnings and messages about `pause` and `resume`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+
+from supvisors.core.clock import NS_PER_S
+from supvisors.core.protocol.records import DesiredState
+from supvisors.core.reconciler.model import Cluster, Slot
+from supvisors.domain.notice import APPLICATION_PAUSED, Notice
+
+
+def pause_warnings(records: Iterable[DesiredState]) -> Iterator[Notice]:
+    """Yield a warning for each paused application, so that the pause is not forgotten."""
+    for record in records:
+        if not record.is_paused:
+            continue
+
+        pause = record.pause
+        began = datetime.fromtimestamp(pause.timestamp // NS_PER_S, UTC)
+        why = f" ({pause.reason})" if pause.reason else ""
+        yield Notice(
+            APPLICATION_PAUSED,
+            f"{record.name} does not fail over, because {pause.operator or 'an operator'} paused "
+            f"it on {pause.issued_at} at {began:%Y-%m-%d %H:%M} UTC{why}",
+            f"when the maintenance is over, run 'supvisors resume {record.name}'",
+            subject=f"application:{record.name}",
+        )
+
+
+def release_hint(slot: Slot) -> str:
+    """Return how a program that a pause holds on its host can start elsewhere, or ''."""
+    application = slot.namespec.partition(":")[0]
+    if slot.desired.is_paused:
+        return f"to let it run on another host, run 'supvisors resume {application}'"
+
+    if slot.run is None or not slot.run.is_fence_suspended:
+        return ""
+    host = slot.run.address
+    return (
+        f"bring {host} back, or make sure that it is switched off and run "
+        f"'supvisors resume {application} --confirm-off {host}'"
+    )
+
+
+def why_not_in_effect(cluster: Cluster, slot: Slot, *, is_pause: bool) -> str:
+    """Return why a `pause` or `resume` has not taken effect for a program, or '' if it has.
+
+    The text names the application, so that it is the same for all its programs on one host.
+    """
+    application = slot.namespec.partition(":")[0]
+    if slot.desired.is_paused != is_pause:
+        return f"a later command has {'resumed' if is_pause else 'paused'} {application} again"
+
+    run = slot.run
+    if run is None:
+        return ""
+    host = run.address
+
+    if cluster.is_reporting(host):
+        if not slot.has_outdated_self_fence:
+            return ""
+        return (
+            f"the command is stored, but {host} has not changed the self-fencing of {application} "
+            "yet. Hint: see 'supvisors cluster versions' and the log of that supervisord"
+        )
+
+    if is_pause and (run.is_alive or (run.is_presumed and not slot.replica)):
+        return (
+            f"{application} is paused and does not fail over, but its host {host} cannot be "
+            f"reached. Hint: bring {host} back, or run 'supvisors resume {application}'"
+        )
+    if not is_pause and run.is_fence_suspended and not slot.replica:
+        return (
+            f"{application} is resumed, but does not fail over yet, because it may still be "
+            f"running on {host}, which cannot be reached. Hint: {release_hint(slot)}"
+        )
+    return ""

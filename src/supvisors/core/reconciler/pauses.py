@@ -1,0 +1,83 @@
+"""Keeps a paused application on its hosts, where it behaves as under plain Supervisor.
+
+A pause has these effects on the master. The plugin's part follows from `Instruction.is_paused`.
+
+- No failure strategy applies (`paused_rule`), so only `autorestart` restarts a crashed program.
+- Each program can start only on its present host (`held_host`), even if that is drained.
+- Its runs get the `self_fence` 0, through `fence_changes.py`.
+
+The fencing of such a run is *suspended*. Its host may keep it running for any length of time
+without a master, and may not learn that the pause has ended. The program is therefore held on that
+host until it has a `self_fence` again, or until an operator confirms that the host is off.
+"""
+
+from __future__ import annotations
+
+from supvisors.core.protocol.records import RunRecord
+from supvisors.core.reconciler.model import Application, Cluster, Slot
+from supvisors.domain.immutable import replace
+from supvisors.domain.model import (
+    Distribution,
+    ProcessRule,
+    RunningFailureStrategy,
+    StartingFailureStrategy,
+)
+
+
+def paused_rule(rule: ProcessRule) -> ProcessRule:
+    """Return a program's rule without the strategies that restart or stop anything."""
+    starting = rule.starting_failure_strategy
+    if starting is StartingFailureStrategy.STOP:
+        starting = StartingFailureStrategy.ABORT
+
+    return replace(
+        rule,
+        running_failure_strategy=RunningFailureStrategy.CONTINUE,
+        starting_failure_strategy=starting,
+    )
+
+
+def held_host(application: Application, slot: Slot) -> str:
+    """Return the only host on which a program may start because of a pause, or '' for any."""
+    run = slot.run
+    if run is not None and run.is_fence_suspended:
+        return run.address
+    if not slot.desired.is_paused or slot.replica:
+        return ""
+
+    if application.rule.distribution is Distribution.SINGLE_INSTANCE:
+        return application.record.home
+
+    # A nightly job may have last run before its application moved.
+    if run is None or (slot.home and run.address not in slot.home):
+        return ""
+    return run.address
+
+
+def with_suspension(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
+    """Return the next assigned run of a slot with an up-to-date `is_fence_suspended`."""
+    is_suspended = bool(slot.rule.self_fence) and _is_suspended(cluster, slot, run)
+    if is_suspended == run.is_fence_suspended:
+        return run
+    return replace(run, is_fence_suspended=is_suspended)
+
+
+def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
+    # The pause has not reached it yet, or its host has confirmed the end of the pause.
+    if run.is_alive and run.self_fence_s:
+        return False
+
+    # The mark outlasts a run, because `supervisorctl restart` begins another one without a master.
+    before = slot.run
+    was_suspended = bool(before and before.is_fence_suspended and before.address == run.address)
+    if slot.desired.is_paused:
+        return was_suspended or run.is_alive
+    if not was_suspended:
+        return False
+
+    if cluster.is_reporting(run.address):
+        return run.is_alive
+
+    # An operator has confirmed that the host is off, or has removed it from the cluster.
+    is_off = slot.desired.resume.address == run.address or run.address not in cluster.hosts
+    return not is_off

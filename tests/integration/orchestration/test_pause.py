@@ -1,0 +1,137 @@
+"""A paused application stays on its host, and behaves there as under plain Supervisor."""
+
+from __future__ import annotations
+
+import signal
+from typing import Final
+from xmlrpc.client import Fault
+
+import pytest
+
+from tests.integration.orchestration.scenario import Program, Scenario
+from tests.support.live.cluster import pause
+from tests.support.messages import phrase
+
+DB: Final = "shop:db"
+#: A program of another application. When it is fenced, the paused one would have been too.
+WITNESS: Final = "batch:writer"
+SELF_FENCE_S: Final = 6
+
+
+def start(scenario: Scenario) -> None:
+    """Start two self-fenced applications on gamma."""
+    programs = (
+        Program(name, "gamma,beta,alpha", autorestart=True, self_fence_s=SELF_FENCE_S)
+        for name in (DB, WITNESS)
+    )
+    scenario.start(*programs)
+    assert scenario.wait_running(DB) == scenario.wait_running(WITNESS) == "gamma"
+
+
+def warnings(scenario: Scenario, host: str) -> str:
+    return "\n".join(scenario.hosts.status(host)["warnings"])
+
+
+def hosts_of_starts(scenario: Scenario) -> list[str]:
+    return [run.host for run in scenario.recorded("started", DB)]
+
+
+def test_paused_program_needs_no_agent_and_is_fenced_again_after_resume(scenario: Scenario) -> None:
+    start(scenario)
+    scenario.supvisors("beta").pause("shop", "new switch")
+    scenario.stop_agents()
+    scenario.wait(lambda: not scenario.running_on(WITNESS), f"{WITNESS} is fenced")
+    pause(SELF_FENCE_S / 2)  # until their former guard would have killed both
+    assert scenario.running_on(DB) == hosts_of_starts(scenario) == ["gamma"]
+
+    # Autorestart and `supervisorctl restart` work, but only on its own host.
+    scenario.crash(DB)
+    scenario.wait_recorded("started", DB, 2)
+    scenario.supervisor("gamma").stopProcess(DB)
+    scenario.supervisor("gamma").startProcess(DB)
+    with pytest.raises(Fault):
+        scenario.supervisor("beta").startProcess(DB)
+
+    scenario.start_agents()
+    scenario.wait_master()
+    scenario.wait_running(DB)
+    assert "new switch" in warnings(scenario, "alpha")
+    scenario.supvisors("alpha").resume()
+    assert hosts_of_starts(scenario) == ["gamma"] * 3
+    assert "new switch" not in warnings(scenario, "alpha")
+
+    scenario.stop_agents("gamma")
+    scenario.wait(lambda: scenario.running_on(DB) == ["beta"], f"{DB} fails over")
+    assert scenario.recorded("duplicate", DB) == []
+
+
+def test_paused_program_stays_through_a_drain_and_a_restart_of_supervisord(
+    scenario: Scenario,
+) -> None:
+    start(scenario)
+    alpha = scenario.supvisors("alpha")
+    alpha.pause("shop")
+    with pytest.raises(Fault, match="supvisors resume shop"):
+        alpha.move_process(DB, "beta")
+    with pytest.raises(Fault, match=f"shop.*gamma.*{phrase('because it is paused')}"):
+        alpha.drain("gamma", True)
+    assert scenario.wait_running(WITNESS) == "beta"
+
+    scenario.reboot("gamma")
+    scenario.wait_master()
+    scenario.wait_running(DB)
+    alpha.restart_application("CONFIG", "shop", True)
+    scenario.wait_running(DB)
+    assert hosts_of_starts(scenario) == ["gamma"] * 3
+
+    alpha.resume("shop")
+    scenario.wait(lambda: scenario.running_on(DB) == ["beta"], f"{DB} leaves the drained host")
+    assert scenario.recorded("duplicate", DB) == []
+
+
+def test_resume_starts_no_second_copy_until_the_silent_host_is_confirmed_to_be_off(
+    scenario: Scenario,
+) -> None:
+    start(scenario)
+    alpha = scenario.supvisors("alpha")
+    alpha.pause("shop")
+    with pytest.raises(Fault, match=phrase("still responds")):
+        alpha.resume("shop", "gamma")
+
+    scenario.hosts.signal_host("gamma", signal.SIGSTOP)
+    scenario.wait_silent("gamma")
+    with pytest.raises(Fault, match="--confirm-off gamma"):
+        alpha.resume("shop")
+
+    # A new master must know about the unfenced copy too.
+    scenario.restart_agents("alpha", "beta")
+    scenario.wait(lambda: "beta" in scenario.running_on(WITNESS), f"{WITNESS} fails over")
+    scenario.assert_never(lambda: scenario.starts(DB) > 1, "no second copy")
+    assert "--confirm-off gamma" in warnings(scenario, "alpha")
+
+    scenario.hosts.kill_host("gamma")
+    alpha.resume("shop", "gamma")
+    assert scenario.wait_running(DB) == "beta"
+    assert scenario.recorded("duplicate", DB) == []
+
+
+def test_second_drain_warns_and_a_pause_that_comes_too_late_changes_nothing(
+    scenario: Scenario,
+) -> None:
+    start(scenario)
+    gamma = scenario.supvisors("gamma")
+    assert "warnings" not in gamma.plan_drain("alpha")
+    gamma.drain("alpha", True)
+    assert "supvisors pause batch shop" in gamma.plan_drain("beta")["warnings"][0]
+    gamma.pause("batch")
+    assert "supvisors pause shop" in gamma.plan_drain("beta")["warnings"][0]
+
+    scenario.stop_agents("alpha", "beta")
+    scenario.wait(lambda: not scenario.running_on(DB), f"{DB} is fenced")
+    with pytest.raises(Fault, match="master"):
+        gamma.pause("shop", "too late")
+
+    scenario.start_agents("alpha", "beta")
+    scenario.wait_master()
+    scenario.wait_running(DB)
+    assert "too late" not in warnings(scenario, "gamma")
