@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 
 from tests.support.sim import baseline
-from tests.support.sim.runs import WORLDS, describe, run_seeds, run_world, summary
+from tests.support.sim.runs import ALL_WORLDS, PAUSED_WORLDS, WORLDS, describe, run_seeds, run_world, summary
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import FIRST_DEPLOYMENT_SEED
 
@@ -17,7 +17,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(
         prog="python -m tests.simulation", description="Simulate clusters."
     )
-    parser.add_argument("--world", choices=WORLDS, help="default: all; mesh with --seed")
+    parser.add_argument("--world", choices=ALL_WORLDS, help="default: all; mesh with --seed")
+    parser.add_argument("--pauses", action="store_true", help="run the paused worlds instead")
     parser.add_argument("--seeds", type=int, default=100, help="number of seeds for each world")
     parser.add_argument("--first", type=int, default=FIRST_DEPLOYMENT_SEED, help="the first seed")
     parser.add_argument("--jobs", type=int, help="parallel processes; default: one per processor")
@@ -30,7 +31,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         only = None if options.only is None else [int(n) for n in options.only.split(",") if n]
         return _replay(options.world or "mesh", options.seed, only, with_trace=options.trace)
     seeds = range(options.first, options.first + options.seeds)
-    worlds = [options.world] if options.world else list(WORLDS)
+    worlds = [options.world] if options.world else list(PAUSED_WORLDS if options.pauses else WORLDS)
     if options.record:
         seeds = baseline.SEEDS
         worlds = list(WORLDS)
@@ -50,7 +51,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _replay(name: str, seed: int, only: list[int] | None, *, with_trace: bool) -> int:
     trace = Trace()
-    world = WORLDS[name](seed, trace if with_trace else None, only)
+    world = ALL_WORLDS[name](seed, trace if with_trace else None, only)
     outcome = run_world(world)
     print(*trace.lines, *describe(world.history), "", outcome, sep="\n")
     used = ", ".join(f"{name} {count}" for name, count in outcome.exemptions.items())

@@ -10,7 +10,6 @@ import pytest
 
 from tests.integration.orchestration.scenario import Program, Scenario
 from tests.support.live.cluster import pause
-from tests.support.messages import phrase
 
 DB: Final = "shop:db"
 #: A program of another application. When it is fenced, the paused one would have been too.
@@ -73,7 +72,7 @@ def test_paused_program_stays_through_a_drain_and_a_restart_of_supervisord(
     alpha.pause("shop")
     with pytest.raises(Fault, match="supvisors resume shop"):
         alpha.move_process(DB, "beta")
-    with pytest.raises(Fault, match=f"shop.*gamma.*{phrase('because it is paused')}"):
+    with pytest.raises(Fault, match=r"shop stays on gamma.*supvisors resume shop"):
         alpha.drain("gamma", True)
     assert scenario.wait_running(WITNESS) == "beta"
 
@@ -95,7 +94,7 @@ def test_resume_starts_no_second_copy_until_the_silent_host_is_confirmed_to_be_o
     start(scenario)
     alpha = scenario.supvisors("alpha")
     alpha.pause("shop")
-    with pytest.raises(Fault, match=phrase("still responds")):
+    with pytest.raises(Fault, match="gamma still responds"):
         alpha.resume("shop", "gamma")
 
     scenario.hosts.signal_host("gamma", signal.SIGSTOP)

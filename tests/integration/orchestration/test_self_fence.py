@@ -179,7 +179,7 @@ def change_self_fence(scenario: Scenario, seconds: int) -> None:
     """Change the program's `self_fence`, and wait until its host has confirmed that."""
     master = scenario.wait_master()
     apply_self_fence(scenario, master, seconds)
-    pending = phrase("does not have its new self_fence")
+    pending = phrase("does not have its new self_fence", "core/explain/texts.py")
     scenario.wait(
         lambda: all(pending not in str(scenario.supvisors(name).why(DB)) for name in THREE_HOSTS),
         f"{DB} has self_fence {seconds}",
@@ -232,6 +232,7 @@ def test_30_partitions_during_a_change_never_give_two_copies(tmp_path: Path) -> 
 
 def partition_during_changes(directory: Path, number: int) -> Counter[str]:
     """Disconnect the program's host while its `self_fence` changes; return what it had then."""
+    changed = phrase("now runs with self_fence", "plugin/control/run_control.py")
     rng = Random(number)
     counts: Counter[str] = Counter()
     (directory / str(number)).mkdir()
@@ -244,7 +245,7 @@ def partition_during_changes(directory: Path, number: int) -> Counter[str]:
             change_self_fence(scenario, old_s)
             host = wait_settled(scenario)
             log = scenario.hosts.by_name[host].log
-            changes = log().count(phrase("now runs with self_fence"))
+            changes = log().count(changed)
 
             # The command may fail, and the change takes from milliseconds to two seconds.
             other = scenario.hosts.others(host)[0]
@@ -253,7 +254,7 @@ def partition_during_changes(directory: Path, number: int) -> Counter[str]:
             partition_once(scenario, host, "partition", rng)
             command.exception()
 
-            has_changed = log().count(phrase("now runs with self_fence")) > changes
+            has_changed = log().count(changed) > changes
             case = f"from {old_s} to {new_s}, with the {'new' if has_changed else 'old'} time"
             assert scenario.recorded("duplicate", DB) == [], case
             counts[case] += 1

@@ -43,7 +43,9 @@ def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
     restarts = seen.restarts(event.faulty)
     if restarts and event.is_harmless:
         failures.append(f"restarted without a fault: {', '.join(restarts)}")
-    count = len(restarts) if event.faulty else "-"
+    if event.loses_no_request and (lost := cluster.observer.failed_requests(begin_s)):
+        failures.append(f"{lost} requests failed")
+    count = len(restarts) if event.faulty or event.is_harmless else "-"
     hosts = "+".join(sorted({copy.host for copy in seen.copies[-1][1]})) or "-"
     times_s = (seen.outage_s(), seen.green_s(is_hang=is_hang), seen.overlap_s())
     times = (f"{time_s:.1f} s" for time_s in times_s)

@@ -28,6 +28,8 @@ REDIS_OUTAGE_S = 90.0
 ALONE_S = 10.0
 #: How long the fault of a side program lasts. It exceeds three crashes, and Supervisor's retries.
 SIDE_FAULT_S = 12.0
+#: How long maintenance leaves the cluster without a master. It is twice the shop's `self_fence`.
+MAINTENANCE_S = 20.0
 
 
 @dataclass(frozen=True)
@@ -37,12 +39,14 @@ class Event:
     Attributes:
         faulty: the programs that the fault hits, or none if it hits a whole host.
         is_harmless: the event fails if any other program is restarted.
+        loses_no_request: the event fails if the client gets any error.
     """
 
     apply: Callable[[DrillCluster, Host], None]
     prepare: Callable[[DrillCluster], None] = lambda _: None
     faulty: tuple[str, ...] = ()
     is_harmless: bool = False
+    loses_no_request: bool = False
 
 
 def set_kill_mode(cluster: DrillCluster, *, mode: str) -> None:
@@ -249,6 +253,59 @@ def staged_shutdown(cluster: DrillCluster, first: Host) -> None:
     _boot(last)
 
 
+@contextmanager
+def _paused(cluster: DrillCluster, host: Host) -> Iterator[None]:
+    """Pause all applications during some work, after which the service must be on its host."""
+    host.run("supvisors pause --reason drill")
+    yield
+    cluster.wait_until_settled()
+    host.run("supvisors resume")
+    cluster.wait_until_settled()
+    assert cluster.service_host() is host, "the paused service has moved"
+
+
+def standbys_off(cluster: DrillCluster, host: Host) -> None:
+    standbys = [each for each in cluster.hosts.values() if each is not host]
+    for each in standbys:
+        host.run(f"supvisors drain {each.name}")
+
+    with _paused(cluster, host):
+        for each in standbys:
+            _shut_down(each)
+        pause(MAINTENANCE_S)
+        _boot(*standbys)
+
+    for each in standbys:
+        host.run(f"supvisors undrain {each.name}")
+
+
+def agents_stopped(cluster: DrillCluster, host: Host) -> None:
+    with _paused(cluster, host):
+        for each in cluster.hosts.values():
+            each.run("supervisorctl stop supvisors")
+        pause(MAINTENANCE_S)
+        for each in cluster.hosts.values():
+            each.run("supervisorctl start supvisors")
+
+
+def switch_reboot(cluster: DrillCluster, host: Host) -> None:
+    """Disconnect all hosts from each other, and from the client."""
+    with _paused(cluster, host):
+        host.net.partition(*([name] for name in host.net.names))
+        pause(MAINTENANCE_S)
+        host.net.heal()
+
+
+def package_upgrade(cluster: DrillCluster, host: Host) -> None:
+    with _paused(cluster, host):
+        restart_supervisor(cluster, host)
+
+
+def pause_and_resume(cluster: DrillCluster) -> None:
+    set_role(cluster, is_master=False)
+    cluster.service_host().run("supvisors pause && supvisors resume")
+
+
 #: Debian's unit has KillMode=process, and systemd's default is control-group.
 EVENTS = {
     **{
@@ -285,5 +342,10 @@ EVENTS = {
             ("restart-script", restart_on_each_host, "mailer"),
         )
     },
+    "paused-standbys-off": Event(standbys_off, is_harmless=True, loses_no_request=True),
+    "paused-agents-stopped": Event(agents_stopped, is_harmless=True, loses_no_request=True),
+    "paused-switch-reboot": Event(switch_reboot, is_harmless=True),
+    "paused-package-upgrade": Event(package_upgrade),
+    "power-cut-after-resume": Event(power_cut, pause_and_resume),
     "staged-shutdown": Event(staged_shutdown),
 }

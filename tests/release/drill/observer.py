@@ -81,6 +81,7 @@ class Observer:
     def __init__(self, hosts: Mapping[str, Host]) -> None:
         self._hosts = hosts
         self._responses_s: list[float] = []
+        self._failures_s: list[float] = []
         self._copies: list[tuple[float, frozenset[Copy]]] = []
         self._health: list[tuple[float, str]] = []
         self._green: list[tuple[float, frozenset[str]]] = []
@@ -89,6 +90,10 @@ class Observer:
     def copies(self) -> frozenset[Copy]:
         """Return the copies that exist now."""
         return frozenset(copy for host in self._hosts.values() for copy in copies_on(host))
+
+    def failed_requests(self, begin_s: float) -> int:
+        """Return how many requests have got no correct response since `begin_s`."""
+        return sum(time_s >= begin_s for time_s in self._failures_s)
 
     def since(self, begin_s: float) -> Observations:
         """Return the observations from `begin_s` until now."""
@@ -144,3 +149,5 @@ class Observer:
             connection.sock.settimeout(RESPONSE_TIMEOUT_S)
             if connection.getresponse().read() == f"stored {order}".encode():
                 self._responses_s.append(time.monotonic())
+                return
+        self._failures_s.append(time.monotonic())

@@ -20,6 +20,7 @@ from tests.support.checker.ordering import (
     check_start_order,
     check_stop_order,
 )
+from tests.support.checker.pauses import check_pauses
 from tests.support.checker.placement import check_placement
 from tests.support.checker.report import Report
 from tests.support.checker.safety import check_causes, check_one_copy, check_stops_hold
@@ -49,5 +50,6 @@ def check(history: History, now_s: float) -> Report:
     check_availability(cluster, causes, report)
     check_no_harm(cluster, causes, report)
     check_deployments(cluster, report)
+    check_pauses(cluster, report)
     report.violations.sort(key=lambda violation: violation.at_s)
     return report

@@ -207,6 +207,8 @@ class FaultKind(Enum):
     #: Nothing runs on the host, after a power cut or an orderly shutdown. This includes the time
     #: before its first boot. A host that stays off has a fault that ends late, or never.
     HOST_DOWN = auto()
+    #: An application may be paused. This affects no host.
+    PAUSED = auto()
 
 
 @dataclass(eq=False)
@@ -217,6 +219,23 @@ class Fault:
     hosts: tuple[str, ...]
     start_s: float
     end_s: float = NEVER
+
+
+@dataclass(eq=False)
+class Pause:
+    """An operator has run `pause` for an application at a host.
+
+    Attributes:
+        period: from that command until a `resume` succeeded. It is also in `History.faults`.
+        confirmed_s: when `pause` succeeded.
+        resuming_s: when the operator first tried `resume`.
+    """
+
+    application: str
+    host: str
+    period: Fault
+    confirmed_s: float = NEVER
+    resuming_s: float = NEVER
 
 
 @dataclass(eq=False)
@@ -464,6 +483,12 @@ class History:
     loads: list[Load] = field(default_factory=list)
     deployments: list[Deployment] = field(default_factory=list)
     host_states: dict[str, HostState] = field(default_factory=dict)
+    pauses: list[Pause] = field(default_factory=list)
+
+    def may_be_paused(self, application: str, start_s: float, end_s: float) -> bool:
+        """Return whether an application may have been paused at some time in a period."""
+        periods = (each.period for each in self.pauses if each.application == application)
+        return any(each.start_s <= end_s and start_s <= each.end_s for each in periods)
 
     def slow_stops(self, at_s: float) -> list[Run]:
         """Return the runs with a long `stopwaitsecs` that have begun to stop by a time."""

@@ -22,6 +22,7 @@ class Property(StrEnum):
     AVAILABILITY = "availability"
     NO_HARM = "no-harm"
     DEPLOYMENT = "deployment"
+    PAUSE = "pause"
 
 
 class Exemption(StrEnum):

@@ -860,6 +860,9 @@ class Host:
             case "start" | "stop" | "cancel":
                 group, _, name = output.namespec.partition(":")
                 return incarnation.execute(output.action, (group, name), output.cause, output.run)
+            case "self_fence":
+                assert output.run is not None
+                incarnation.change_self_fence(output.namespec, output.run)
             case "renew":
                 incarnation.renew(float(output.argument))
             case "restart":

@@ -234,6 +234,18 @@ class Operators:
         )
         self._send(host, command, "move_process", f"{group}:*", target, False)
 
+    def request(
+        self,
+        host: str,
+        method: str,
+        params: tuple[object, ...],
+        on_response: Callable[[CompleteRequest], None],
+    ) -> None:
+        """Call a method at a director, if it is available, without recording a command."""
+        agent = self._hosts[host].agent
+        if agent and agent.connected and not (agent.host.frozen or agent.host.setting.is_member):
+            self._execute(_Call(None, agent, agent, on_response=on_response), method, params)
+
     def call(self, agent: Agent, method: str, *params: object) -> dict[str, str]:
         """Call a method at a director. Return the errors of the hosts that it queries, by host.
 

@@ -14,10 +14,12 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import Core
+from supvisors.domain.model import Topology
 from tests.support.checker.history import NEVER, History
 from tests.support.checker.report import Exemption, Property
 from tests.support.sim.faults import in_nats_mode, in_star, storm
 from tests.support.sim.invariant import InvariantError
+from tests.support.sim.pauses import paused_world
 from tests.support.sim.star_world import StarWorld
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import PLAIN
@@ -30,6 +32,11 @@ WORLDS: Final[dict[str, Callable[..., World]]] = {
     "nats": partial(StarWorld, plans=in_nats_mode),
     "unmanaged": partial(World, plans=storm, workload=PLAIN),
 }
+#: The topologies with self-fencing and pauses. They run only on request.
+PAUSED_WORLDS: Final[dict[str, Callable[..., World]]] = {
+    f"paused-{each.name.lower()}": partial(paused_world, each) for each in Topology
+}
+ALL_WORLDS: Final = WORLDS | PAUSED_WORLDS
 #: Stands in the place of a property for the checks of membership, epochs and events.
 INVARIANT: Final = "invariant"
 #: One seed in this many is run twice, and both runs must produce the same trace.
@@ -78,11 +85,11 @@ def run_world(world: World) -> Outcome:
 
 
 def run_seed(world: str, seed: int, make_core: type[Core] = Core) -> Outcome:
-    """Run one seed of one of the `WORLDS`."""
+    """Run one seed of one of `ALL_WORLDS`."""
     if seed % REPEAT_EVERY:
-        return run_world(WORLDS[world](seed, make_core=make_core))
+        return run_world(ALL_WORLDS[world](seed, make_core=make_core))
     traces = Trace(), Trace()
-    outcome, _ = (run_world(WORLDS[world](seed, each, make_core=make_core)) for each in traces)
+    outcome, _ = (run_world(ALL_WORLDS[world](seed, each, make_core=make_core)) for each in traces)
     if traces[0].lines != traces[1].lines:
         outcome.failures[f"{INVARIANT}/deterministic"] = "two runs of the seed differ"
     return outcome
@@ -167,6 +174,9 @@ def describe(history: History) -> Iterator[str]:
 def _events(history: History) -> Iterator[tuple[float, str]]:
     for fault in history.faults:
         yield fault.start_s, f"FAULT {fault.kind.name} {' '.join(fault.hosts)} to {fault.end_s:.2f}"
+    for pause in history.pauses:
+        yield pause.confirmed_s, f"PAUSE of {pause.application} confirmed at {pause.host}"
+        yield pause.resuming_s, f"RESUME {pause.application} to {pause.period.end_s:.2f}"
     yield from _program_events(history)
     for at_s, offset_s in history.clock_offsets:
         yield at_s, f"CLOCK offset {offset_s:.1f} s"

@@ -325,6 +325,17 @@ class Supervisord:
             self._watch_permit()
             self._publish_reports()
 
+    def change_self_fence(self, name: str, command: RunCommand) -> None:
+        """Move a running program to a new guard, or to none. The orphan keeper does not."""
+        run = self.runs.run(name)
+        if run is None or self.is_dead or not self.runs.permit.may_change(name, command):
+            return
+
+        self._files.guards.pop((name, run.incarnation, run.run_id), None)
+        self.runs.permit.change(name, command)
+        self._watch_permit()
+        self._publish_reports()
+
     def _guarded_runs(self) -> list[tuple[str, Run]]:
         runs = ((each.namespec, each.run) for each in self.runs.programs)
         return [(name, run) for name, run in runs if run and run.is_alive and run.self_fence_s]

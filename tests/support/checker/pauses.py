@@ -1,0 +1,42 @@
+"""Checks that the cluster leaves a paused application alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from tests.support.checker.history import Ending, Origin, Pause
+from tests.support.checker.report import Property, Report, Violation
+from tests.support.checker.slots import HistoryView, Slot
+
+
+def check_pauses(cluster: HistoryView, report: Report) -> None:
+    """Check each period from the success of `pause` until the first attempt to `resume`."""
+    for pause in cluster.history.pauses:
+        for slot in cluster.members(pause.application):
+            for kind, at_s, what in _interventions(cluster, slot, pause):
+                if pause.confirmed_s < at_s < pause.resuming_s:
+                    detail = f"{what}, although it was paused at {pause.confirmed_s:.2f} s"
+                    report.add(Violation(Property.PAUSE, kind, at_s, detail))
+
+
+def _interventions(
+    cluster: HistoryView, slot: Slot, pause: Pause
+) -> Iterator[tuple[str, float, str]]:
+    """Yield the kind, the time and a description of each action that a pause would forbid."""
+    alive = slot.alive(pause.confirmed_s)
+    homes = {run.host for run in alive if run.stopping_s > pause.confirmed_s}
+
+    for run in slot.runs:
+        if run.origin is not Origin.AGENT:
+            homes.add(run.host)
+        if homes and alive and run.host not in homes:
+            yield "moved", run.start_s, f"{run} has left {', '.join(sorted(homes))}"
+
+        if run.ending is Ending.FENCED:
+            yield "fenced", run.stopping_s, f"{run} was fenced"
+
+        # Only a change of the self-fencing is confirmed by its host.
+        known_s = cluster.timeline.delivered(pause.confirmed_s, pause.host, run.host)
+        for restart in run.health_restarts:
+            if slot.rule.self_fence or restart.start_s > known_s:
+                yield "health-restart", restart.start_s, f"{run} was restarted as unhealthy"
