@@ -89,6 +89,7 @@ nav:
           - Reach the web UI from another machine: docs/http-server.md
           - Deploy and roll back: docs/deploy.md
           - Change options and reboot hosts: docs/operations.md
+          - Pause for planned maintenance: docs/maintenance.md
           - Back up and restore: docs/backups.md
           - Troubleshoot: docs/troubleshooting.md
       - Grow:

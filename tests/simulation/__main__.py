@@ -7,7 +7,15 @@ import sys
 from collections.abc import Sequence
 
 from tests.support.sim import baseline
-from tests.support.sim.runs import ALL_WORLDS, PAUSED_WORLDS, WORLDS, describe, run_seeds, run_world, summary
+from tests.support.sim.runs import (
+    ALL_WORLDS,
+    PAUSED_WORLDS,
+    WORLDS,
+    describe,
+    run_seeds,
+    run_world,
+    summary,
+)
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import FIRST_DEPLOYMENT_SEED
 

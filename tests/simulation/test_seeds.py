@@ -15,7 +15,7 @@ from tests.support.checker.report import Exemption
 from tests.support.sim import baseline
 from tests.support.sim.expected_state import unexplained
 from tests.support.sim.faults import Fault
-from tests.support.sim.runs import WORLDS, Outcome, run_seed, run_world, summary
+from tests.support.sim.runs import PAUSED_WORLDS, WORLDS, Outcome, run_seed, run_world, summary
 from tests.support.sim.scenarios import SCENARIOS, Scenario
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program
@@ -46,6 +46,13 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
     ],
 )
 def test_seed_that_once_found_a_bug_has_no_failure(world: str, seed: int) -> None:
+    outcome = run_seed(world, seed)
+    assert not outcome.failures, outcome
+
+
+@pytest.mark.parametrize("seed", [3001, 3002])
+@pytest.mark.parametrize("world", PAUSED_WORLDS)
+def test_random_simulation_with_pauses_has_no_failure(world: str, seed: int) -> None:
     outcome = run_seed(world, seed)
     assert not outcome.failures, outcome
 

@@ -225,9 +225,48 @@ def test_running_program_leaves_the_guard_that_it_has_shared(
 @pytest.mark.timeout(1800)
 def test_30_partitions_during_a_change_never_give_two_copies(tmp_path: Path) -> None:
     with ThreadPoolExecutor(3) as pool:
-        counts = sum(pool.map(partition_during_changes, [tmp_path] * 3, range(3)), Counter[str]())
+        results = [
+            pool.submit(partition_during_changes, tmp_path, 0),
+            pool.submit(partition_during_command, tmp_path, "pause"),
+            pool.submit(partition_during_command, tmp_path, "resume"),
+        ]
+        counts = sum((each.result() for each in results), Counter[str]())
     print(f"{counts.total()} partitions without a duplicate: {dict(sorted(counts.items()))}")
     assert counts.total() == 30
+
+
+def partition_during_command(directory: Path, command: str) -> Counter[str]:
+    """Disconnect the program's host during `pause` or `resume`; return what became of it."""
+    rng = Random(command)
+    counts: Counter[str] = Counter()
+    (directory / command).mkdir()
+    with ExitStack() as stack:
+        scenario = Scenario(directory / command, stack)
+        start(scenario, "gamma,beta,alpha", SELF_FENCE_S, namespaces=True)
+
+        for _ in range(10):
+            scenario.wait_master()
+            host = wait_settled(scenario)
+            other = scenario.hosts.others(host)[0]
+            getattr(scenario.supvisors(other), "resume" if command == "pause" else "pause")()
+
+            result = scenario.background.submit(getattr(scenario.supvisors(other), command))
+            pause(2 * rng.random() ** 4)
+            scenario.disconnect(host)
+            scenario.wait_silent(host)
+            result.exception()
+
+            # The operator wants a failover, which must happen only if the host fences itself.
+            with suppress(Fault):
+                scenario.supvisors(other).resume()
+            pause(2 * SELF_FENCE_S)
+            hosts = scenario.running_on(DB)
+            scenario.reconnect()
+
+            fate = "stayed" if host in hosts else "moved" if hosts else "waited"
+            assert scenario.recorded("duplicate", DB) == [], f"{command}, {fate}"
+            counts[f"{command}, {fate}"] += 1
+    return counts
 
 
 def partition_during_changes(directory: Path, number: int) -> Counter[str]:

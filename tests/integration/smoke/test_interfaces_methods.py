@@ -161,6 +161,16 @@ def asked(method: str, *params: object) -> Check:
     return lambda hosts: call_ignoring_fault(hosts.by_name["beta"], method, *params)
 
 
+def paused(is_paused: bool) -> Check:
+    """Return a check that the status warns about a pause, or that it does not."""
+
+    def check(hosts: LiveCluster) -> None:
+        codes = [each["code"] for each in hosts.status("beta")["warning_details"]]
+        assert ("application_paused" in codes) == is_paused
+
+    return check
+
+
 def fenced(hosts: LiveCluster) -> None:
     call_ignoring_fault(hosts.by_name["beta"], "fence", "gamma")
     hosts.wait_address("gamma", "ISOLATED", "alpha", "beta")
@@ -266,6 +276,8 @@ CONTROLS: Final = [
         asked("drain", "gamma", True),
         wanted("address", "gamma", "auto"),
     ),
+    Case(Call("pause", ("app",), "pause app"), asked("resume"), paused(True)),
+    Case(Call("resume", ("app",), "resume app"), asked("pause", "app"), paused(False)),
     Case(Call("fence", ("gamma",), "fence gamma"), joined, fenced),
     Case(Call("unfence", ("gamma",), "unfence gamma"), fenced, joined),
     Case(Call("absent", ("gamma",), "absent gamma"), gone, forgotten),

@@ -68,6 +68,22 @@ def close_outcome(top: Terminal, pattern: str) -> None:
     top.wait("q quit", without=pattern)
 
 
+def test_one_key_pauses_and_resumes_an_application(hosts: LiveCluster, top: Terminal) -> None:
+    top.wait("^  No problems$")
+    top.press("ga", "/shop", "Enter", "j", "p")
+    top.wait(r"^Pause shop\?")
+    top.press("y")
+    close_outcome(top, "✓ shop is paused")
+    assert f"{USER} paused it" in str(hosts.status("beta")["warnings"])
+
+    top.press("go")
+    top.wait("shop does not fail over")
+    top.press("ga", "j", "p")
+    top.wait(r"^Resume shop\?")
+    top.press("y")
+    close_outcome(top, "✓ shop is resumed")
+
+
 def test_start_restart_and_stop_work_and_record_the_user(hosts: LiveCluster, top: Terminal) -> None:
     top.wait("^  No problems$")
     top.select("shop:web")

@@ -199,6 +199,14 @@ def test_an_application_without_a_rule_stops_all_at_once(tab: Tab, shop: Shop) -
     assert not shop.places("ntp")
 
 
+def test_paused_application_offers_to_resume(tab: Tab, shop: Shop) -> None:
+    before = shop.pids(*SERVICES)
+    tab.go("application?name=shop")
+    confirm(tab, "Pause", "shop")
+    confirm(tab, "Resume", "shop")
+    assert shop.pids(*SERVICES) == before
+
+
 def test_drain_does_what_the_dry_run_predicted(tab: Tab, shop: Shop) -> None:
     tab.go("hosts?show=host:beta")
     tab.detail.get_by_role("link", name="What if this host fails?").click()

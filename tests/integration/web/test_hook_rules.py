@@ -113,6 +113,39 @@ def test_a_warning_is_not_repeated_when_its_text_changes_or_it_briefly_clears() 
     ]
 
 
+def test_paused_application_is_reported_only_for_what_is_still_wrong_after_the_pause() -> None:
+    watcher = Watcher("a")
+
+    def change(now: int, group: str, name: str, state: ProcessState) -> None:
+        status = ProcessStatus(group, name, state, True, now)
+        watcher.cluster.apply(status)
+        watcher.sent += watcher.watch.handle_status(now * 1000, status)
+
+    def warn(now: int, *details: WarningBody) -> None:
+        texts = tuple(each["id"] for each in details)
+        summary = ClusterSummary("a", True, "a", warnings=texts, warning_details=list(details))
+        watcher.sent += watcher.watch.handle_summary(now * 1000, summary)
+
+    change(6, "shop", "web", ProcessState.RUNNING)
+    change(6, "shop", "db", ProcessState.RUNNING)
+    watcher.sent.clear()
+
+    paused = WarningBody(id="paused", code="application_paused", subject="application:shop")
+    down = WarningBody(id="db is down", code="down", subject="process:shop:db")
+    warn(10, paused)
+    change(11, "shop", "web", ProcessState.EXITED)
+    change(12, "shop", "web", ProcessState.RUNNING)
+    change(13, "shop", "db", ProcessState.FATAL)
+    change(14, "blog", "web", ProcessState.FATAL)
+    for now in (15, 20):
+        warn(now, paused, down)
+    assert watcher.texts == ["blog:web is FATAL"]
+
+    for now in (30, 35):
+        warn(now, down)
+    assert watcher.texts[1:] == ["shop:db is FATAL", "db is down"]
+
+
 def test_notifications_within_one_second_have_distinct_ids() -> None:
     watch = Watcher("a").watch
     bodies = [ProcessStatus("g", "p", ProcessState(code), True, 7) for code in (20, 0, 20)]

@@ -65,6 +65,12 @@ def test_service_leaves_its_host_if_a_restarted_process_never_works(allowance_s:
     assert (host.run.phase, host.run.failures) == (Phase.CRASHED, HOST_FAILURES_MAX)
 
 
+def test_failed_check_restarts_nothing_during_a_pause() -> None:
+    host = Host(replace(SERVICE, is_paused=True))
+    assert host.fail() is None
+    assert not host.restart()
+
+
 def test_other_programs_are_restarted_without_a_limit() -> None:
     host = Host(CHECKED)
     assert all(crash(host) for _ in range(10))
