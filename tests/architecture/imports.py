@@ -103,7 +103,7 @@ ALLOWED = {
     ),
     "core.operators": _core(
         f"{_CORE_BASE} core.cluster core.control_loop core.explain.texts core.reconciler "
-        "core.rulebook"
+        "core.explain.pauses core.rulebook"
     ),
     "core.deployment": _core(
         f"{_CORE_BASE} core.cluster core.control_loop core.deployment.machine core.operators "

@@ -23,7 +23,7 @@ def start(scenario: Scenario) -> None:
         Program(name, "gamma,beta,alpha", autorestart=True, self_fence_s=SELF_FENCE_S)
         for name in (DB, WITNESS)
     )
-    scenario.start(*programs)
+    scenario.start(*programs, synchro_timeout_s=20)
     assert scenario.wait_running(DB) == scenario.wait_running(WITNESS) == "gamma"
 
 

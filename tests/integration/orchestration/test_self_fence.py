@@ -216,7 +216,7 @@ def test_running_program_leaves_the_guard_that_it_has_shared(
     if not new_s:
         scenario.stop_agents("alpha", "beta")
         scenario.hosts.by_name["gamma"].kill()
-        scenario.hosts.by_name["gamma"].start()
+        scenario.hosts.by_name["gamma"].start(ready=False)
         assert scenario.supervisor("gamma").getProcessInfo(DB)["statename"] == "RUNNING"
 
 

@@ -202,8 +202,11 @@ def test_an_application_without_a_rule_stops_all_at_once(tab: Tab, shop: Shop) -
 def test_paused_application_offers_to_resume(tab: Tab, shop: Shop) -> None:
     before = shop.pids(*SERVICES)
     tab.go("application?name=shop")
-    confirm(tab, "Pause", "shop")
-    confirm(tab, "Resume", "shop")
+    tab.button("More actions").click()
+    for label in ("Pause", "Resume"):
+        tab.button(label).click()
+        tab.button(f"{label} shop").click()
+        finish(tab, f"{label} shop")
     assert shop.pids(*SERVICES) == before
 
 

@@ -41,10 +41,7 @@ def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
     is_hang = event.apply is hang
     failures = (seen.failures(is_hang=is_hang) if target else []) or errors
     restarts = seen.restarts(event.faulty)
-    if restarts and event.is_harmless:
-        failures.append(f"restarted without a fault: {', '.join(restarts)}")
-    if event.loses_no_request and (lost := cluster.observer.failed_requests(begin_s)):
-        failures.append(f"{lost} requests failed")
+    failures += event.harm(restarts, cluster.observer.failed_requests(begin_s))
     count = len(restarts) if event.faulty or event.is_harmless else "-"
     hosts = "+".join(sorted({copy.host for copy in seen.copies[-1][1]})) or "-"
     times_s = (seen.outage_s(), seen.green_s(is_hang=is_hang), seen.overlap_s())

@@ -48,6 +48,13 @@ class Event:
     is_harmless: bool = False
     loses_no_request: bool = False
 
+    def harm(self, restarts: list[str], failed_requests: int) -> Iterator[str]:
+        """Yield a description of each effect that this event must not have."""
+        if restarts and self.is_harmless:
+            yield f"restarted without a fault: {', '.join(restarts)}"
+        if failed_requests and self.loses_no_request:
+            yield f"{failed_requests} requests failed"
+
 
 def set_kill_mode(cluster: DrillCluster, *, mode: str) -> None:
     host = cluster.service_host()

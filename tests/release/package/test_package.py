@@ -103,6 +103,15 @@ def test_installing_restarts_nothing_and_changes_no_configuration(host: Host) ->
     assert host.run("dpkg --verify supervisor | grep -v /usr/share/ || true") == ""
 
 
+def test_needrestart_only_lists_a_supervisord_with_an_outdated_library(host: Host) -> None:
+    host.run("apt install -y --no-install-recommends needrestart")
+    before = pids(host)
+    host.run("cd /usr/lib/*-linux-gnu && f=$(realpath libz.so.1) && cp $f $f.new && mv $f.new $f")
+    assert "supervisor.service" in host.run("needrestart -l -r a 2>&1")
+    assert pids(host) == before
+    host.run("apt purge -y needrestart")
+
+
 def test_a_reload_loads_the_plugin_into_the_supervisord_that_was_running(host: Host) -> None:
     supervisord, _ = pids(host)
     host.run("supvisors init --reload --yes")

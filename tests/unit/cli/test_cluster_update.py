@@ -129,7 +129,7 @@ def test_the_json_result_lists_the_hosts_of_a_failure(tmp_path: Path, capsys: Ca
     result = json.loads(capsys.readouterr().out)
     assert (result["updated"], result["left"]) == (["a"], ["c"])
     assert (result["failed"], result["output"]) == ({"b": "it crashed"}, {"b": "KeyError"})
-    assert stub.requests[-1] == ("begin_deployment", "", "", 2, 300, 10, False, "d")
+    assert stub.requests[-1] == ("begin_deployment", "", "", 2, 0, 10, False, "d")
 
 
 def test_the_command_outlasts_a_restart_of_its_agent(tmp_path: Path, capsys: Capture) -> None:

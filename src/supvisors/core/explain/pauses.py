@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.protocol.records import DesiredState
 from supvisors.core.reconciler.model import Cluster, Slot
 from supvisors.domain.notice import APPLICATION_PAUSED, Notice
+from supvisors.domain.schedule import time_text
 
 
 def pause_warnings(records: Iterable[DesiredState]) -> Iterator[Notice]:
@@ -18,12 +18,12 @@ def pause_warnings(records: Iterable[DesiredState]) -> Iterator[Notice]:
             continue
 
         pause = record.pause
-        began = datetime.fromtimestamp(pause.timestamp // NS_PER_S, UTC)
+        began = time_text(pause.timestamp // NS_PER_S)
         why = f" ({pause.reason})" if pause.reason else ""
         yield Notice(
             APPLICATION_PAUSED,
             f"{record.name} does not fail over, because {pause.operator or 'an operator'} paused "
-            f"it on {pause.issued_at} at {began:%Y-%m-%d %H:%M} UTC{why}",
+            f"it on {pause.issued_at} at {began}{why}",
             f"when the maintenance is over, run 'supvisors resume {record.name}'",
             subject=f"application:{record.name}",
         )
