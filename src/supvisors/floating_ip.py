@@ -8,6 +8,7 @@ the primary address of a subnet. These properties also distinguish it from the h
 """
 
 import errno
+import json
 import os
 import select
 import signal
@@ -118,7 +119,7 @@ def _renew_until_stopped(address: _Address, index: int, link: socket.socket, sto
         _check(address)
         if _has_carrier(index):
             carrier_due_s = _now_s() + _RENEWAL_S + _CARRIER_WAIT_S
-        elif _now_s() >= carrier_due_s:
+        elif _now_s() >= carrier_due_s and not _is_application_paused():
             cause = f"{socket.if_indextoname(index)} is down or has no carrier"
             raise AddressError(cause, "check the cable and the output of 'ip link'")
         was_paused = renewed_s is not None and _now_s() >= renewed_s + _EARLIEST_EXPIRY_S
@@ -131,6 +132,21 @@ def _renew_until_stopped(address: _Address, index: int, link: socket.socket, sto
         _notify()
         if select.select([stopped], [], [], _RENEWAL_S)[0]:
             return
+
+
+def _is_application_paused() -> bool:
+    """Return whether `supvisors pause` applies, so that no other host would take the address.
+
+    The address must then outlast the reboot of a switch. `plugin/recovery/run_files.py` describes
+    the file, which is readable even while the agent is stopped.
+    """
+    try:
+        namespec = "{SUPERVISOR_GROUP_NAME}:{SUPERVISOR_PROCESS_NAME}".format_map(os.environ)
+        with open(f"{os.environ['SUPVISORS_STATE_DIR']}/instructions.json", "rb") as file:
+            programs = json.load(file)["instructions"][0]["programs"]
+        return any(each["namespec"] == namespec and each.get("is_paused") for each in programs)
+    except (OSError, LookupError, TypeError, ValueError):
+        return False
 
 
 def _now_s() -> float:

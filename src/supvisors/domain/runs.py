@@ -380,6 +380,7 @@ class ProgramReport:
         run: the last one, or None if there has been none.
         defect: the result of the host's last examination of an idle program with `failover`.
         prepared: the defect that an init job has removed on this host, if any.
+        is_paused: the host applies a pause, during which it may start the program without a permit.
     """
 
     namespec: str
@@ -388,6 +389,7 @@ class ProgramReport:
     update: UpdateStage = UpdateStage.NONE
     defect: Defect = Defect.NONE
     prepared: Defect = Defect.NONE
+    is_paused: bool = False
 
 
 @immutable

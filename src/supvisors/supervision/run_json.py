@@ -42,6 +42,8 @@ def report_to_json(report: ProgramReport) -> dict[str, Any]:
     }
     if report.defect or report.prepared:
         content |= {"defect": report.defect, "prepared": report.prepared}
+    if report.is_paused:
+        content["is_paused"] = True
     return content
 
 

@@ -19,7 +19,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from supvisors.floating_ip import LIFETIME_S
-from tests.support.live.cluster import now
+from tests.support.live.cluster import now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.lan import CLIENT, Lan
 from tests.support.live.netkeys import make_keys
@@ -194,6 +194,22 @@ def run_faults(
 
 def test_address_moves_without_overlap_after_a_partition_and_a_lost_carrier(tmp_path: Path) -> None:
     run_faults(tmp_path, partition, lost_carrier)
+
+
+def test_paused_address_outlasts_a_switch_that_is_off(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        shop = Shop(tmp_path, stack, "*")
+        home = shop.wait_settled()
+        rpc = shop.hosts.by_name[home].rpc
+        pid = rpc().supervisor.getProcessInfo("shop:ip")["pid"]
+        rpc().supvisors.pause()
+
+        shop.lan.run(CLIENT, *(f"link set dev {name} down" for name in NAMES))
+        pause(15.0)  # longer than both its `self_fence` and its wait for a carrier
+        shop.lan.heal()
+
+        assert shop.wait_settled() == home
+        assert rpc().supervisor.getProcessInfo("shop:ip")["pid"] == pid
 
 
 @pytest.mark.long("live-long")

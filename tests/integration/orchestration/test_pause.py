@@ -134,3 +134,30 @@ def test_second_drain_warns_and_a_pause_that_comes_too_late_changes_nothing(
     scenario.wait_master()
     scenario.wait_running(DB)
     assert "too late" not in warnings(scenario, "gamma")
+
+
+def test_resume_waits_for_a_host_that_could_start_its_stopped_program(scenario: Scenario) -> None:
+    start(scenario)
+    alpha = scenario.supvisors("alpha")
+    alpha.pause("shop")
+    scenario.supervisor("gamma").stopProcess(DB)
+    scenario.wait_shown(DB, "STOPPED")
+
+    # For a few seconds, the master cannot know that gamma has missed the command.
+    scenario.hosts.signal_host("gamma", signal.SIGSTOP)
+    with pytest.raises(Fault, match="--confirm-off gamma"):
+        alpha.resume("shop")
+    scenario.hosts.kill_host("gamma")
+
+
+def test_supervisorctl_update_starts_a_paused_program_without_a_master(scenario: Scenario) -> None:
+    start(scenario)
+    scenario.supvisors("alpha").pause("shop")
+    scenario.stop_agents()
+
+    hosts = scenario.hosts
+    hosts.programs = hosts.programs.replace("[program:db]", "[program:db]\nenvironment = RELEASE=2")
+    hosts.write("gamma", hosts.names)
+    hosts.by_name["gamma"].ctl("update")
+    scenario.wait_recorded("started", DB, 2)
+    assert scenario.running_on(DB) == ["gamma"]

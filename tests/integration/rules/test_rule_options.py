@@ -125,9 +125,12 @@ def test_a_check_that_is_corrected_passes_and_one_that_cannot_work_does_not(
     write(hosts, web("readiness = log=listening within=2"))
     update(hosts)
 
-    for check in ("readiness = log=never within=1", "liveness = exec=missing period=1"):
+    for check, reason in (
+        ("readiness = log=never within=1", "fails a new check"),
+        ("liveness = exec=missing period=1", "[supvisors_check:missing] is missing"),
+    ):
         write(hosts, web(check))
-        assert_mentions(update(hosts, 1), "fails a new check", "reverted")
+        assert_mentions(update(hosts, 1), reason, "reverted")
 
     write(hosts, web("liveness = watchdog=5"))
     assert "a check of web:web could not be attempted" in update(hosts)

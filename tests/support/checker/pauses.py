@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tests.support.checker.history import Ending, Origin, Pause
+from tests.support.checker.history import Ending, Pause
 from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot
 
@@ -27,7 +27,7 @@ def _interventions(
     homes = {run.host for run in alive if run.stopping_s > pause.confirmed_s}
 
     for run in slot.runs:
-        if run.origin is not Origin.AGENT:
+        if cluster.is_manual(slot, run):
             homes.add(run.host)
         if homes and alive and run.host not in homes:
             yield "moved", run.start_s, f"{run} has left {', '.join(sorted(homes))}"
@@ -35,8 +35,5 @@ def _interventions(
         if run.ending is Ending.FENCED:
             yield "fenced", run.stopping_s, f"{run} was fenced"
 
-        # Only a change of the self-fencing is confirmed by its host.
-        known_s = cluster.timeline.delivered(pause.confirmed_s, pause.host, run.host)
         for restart in run.health_restarts:
-            if slot.rule.self_fence or restart.start_s > known_s:
-                yield "health-restart", restart.start_s, f"{run} was restarted as unhealthy"
+            yield "health-restart", restart.start_s, f"{run} was restarted as unhealthy"

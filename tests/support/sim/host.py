@@ -826,7 +826,7 @@ class Host:
         if isinstance(output, InstructPlugin):
             self.plugin_files.instructions = output.instructions
             if (supervisord := self.supervisord) is not None:
-                self._send(partial(supervisord.runs.instruct, output.instructions))
+                self._send(partial(supervisord.instruct, output.instructions))
             return
         if output.action == "check_director":
             agent.later(LINK_S, lambda: agent.handle_input(LocalResult(output.call_id)))

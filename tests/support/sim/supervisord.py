@@ -325,6 +325,13 @@ class Supervisord:
             self._watch_permit()
             self._publish_reports()
 
+    def instruct(self, instructions: Instructions) -> None:
+        """Apply the agent's instructions, and confirm the beginning or the end of a pause."""
+        previous = self.runs.conditions.instructions
+        self.runs.instruct(instructions)
+        if any(each.is_paused for each in (*previous.programs, *instructions.programs)):
+            self._publish_reports()
+
     def change_self_fence(self, name: str, command: RunCommand) -> None:
         """Move a running program to a new guard, or to none. The orphan keeper does not."""
         run = self.runs.run(name)

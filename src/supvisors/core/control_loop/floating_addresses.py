@@ -64,8 +64,13 @@ class FloatingAddresses:
         if not isinstance(assignment, Assignment):
             return False
 
+        # A paused program keeps its address even if its host is declared lost.
+        known = (assignment.run, *assignment.others)
+        runs = (
+            run for run in known if run.is_alive or (run.is_fence_suspended and run.is_presumed)
+        )
+
         # A host that is known only from the table has no details of the section.
-        runs = (run for run in (assignment.run, *assignment.others) if run.is_alive)
         return any(self._ip_at(namespec, run.address) in (ip, "") for run in runs)
 
     def _ip_at(self, namespec: str, host: str) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.protocol.records import DesiredState
 from supvisors.core.reconciler.model import Cluster, Slot
+from supvisors.core.reconciler.pauses import is_unconfirmed
 from supvisors.domain.notice import APPLICATION_PAUSED, Notice
 from supvisors.domain.schedule import time_text
 
@@ -59,11 +60,11 @@ def why_not_in_effect(cluster: Cluster, slot: Slot, *, is_pause: bool) -> str:
     host = run.address
 
     if cluster.is_reporting(host):
-        if not slot.has_outdated_self_fence:
+        if not is_unconfirmed(slot):
             return ""
         return (
-            f"the command is stored, but {host} has not changed the self-fencing of {application} "
-            "yet. Hint: see 'supvisors cluster versions' and the log of that supervisord"
+            f"the command is stored, but {host} has not applied it to {application} yet. Hint: "
+            "check that its supervisord runs, and see its log and 'supvisors cluster versions'"
         )
 
     if is_pause and (run.is_alive or (run.is_presumed and not slot.replica)):

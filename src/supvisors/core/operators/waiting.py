@@ -29,6 +29,7 @@ from supvisors.core.protocol.records import (
     RunRecord,
 )
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, Slot, SlotOutcome, State
+from supvisors.core.reconciler.pauses import is_unconfirmed
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState
 from supvisors.domain.notice import with_details
@@ -208,7 +209,7 @@ class WaitingRequests:
         names = wait.request.names or [each.name for each in records]
         slots = [each.slot for name in names for each in self._control_loop.of_application(name)]
         has_time = self._clock.now < wait.accepted_s + PAUSE_TIMEOUT_S
-        if has_time and any(map(self._is_fence_changing, slots)):
+        if has_time and any(map(self._is_pause_changing, slots)):
             return None
 
         cluster = self._slots.cluster(may_act=False)
@@ -218,7 +219,7 @@ class WaitingRequests:
             return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", text)
         return CompleteRequest(wait.request_id)
 
-    def _is_fence_changing(self, slot: Slot) -> bool:
+    def _is_pause_changing(self, slot: Slot) -> bool:
         """Return whether a program's host or the table is about to reflect a pause or its end."""
         if slot.run is None:
             return False
@@ -230,7 +231,7 @@ class WaitingRequests:
         is_suspended = isinstance(stored, Assignment) and stored.run.is_fence_suspended
         if is_suspended != slot.run.is_fence_suspended:
             return True
-        return slot.has_outdated_self_fence and self._is_reachable(slot.run)
+        return is_unconfirmed(slot) and self._is_reachable(slot.run)
 
     def _outcomes(self, wait: _Wait) -> Iterator[SlotOutcome]:
         """Yield the `reconcile()` outcome of each program or replica that a request concerns."""

@@ -32,6 +32,13 @@ def _in_home(cluster: Cluster, application: Application, slots: Sequence[Slot]) 
         if slot.live_runs and not own_status(cluster, application, slot).is_ending:
             return homes.confined_to(homes.occupied()[0])
 
+    # Its jobs must not run elsewhere while its paused services may be alive on a silent host.
+    for slot in slots:
+        if slot.run is not None and slot.run.is_fence_suspended:
+            return homes.confined_to(homes.place_of(slot.run.address))
+        if slot.desired.is_paused and application.record.home:
+            return homes.confined_to(application.record.home)
+
     # The application is down, or about to be.
     unconfined = [replace(slot, home=None) for slot in slots]
     starts = {}

@@ -8,7 +8,7 @@ A pause has these effects on the master. The plugin's part follows from `Instruc
 
 The fencing of such a run is *suspended*. Its host may keep it running for any length of time
 without a master, and may not learn that the pause has ended. The program is therefore held on that
-host until it has a `self_fence` again, or until an operator confirms that the host is off.
+host until the host has confirmed that end, or an operator confirms that the host is off.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
+from supvisors.domain.runs import Phase
 
 
 def paused_rule(rule: ProcessRule) -> ProcessRule:
@@ -54,6 +55,25 @@ def held_host(application: Application, slot: Slot) -> str:
     return run.address
 
 
+def is_paused_on_host(slot: Slot, host: str) -> bool:
+    """Return whether a host has last reported that it treats a program as paused."""
+    report = slot.reports.get(host)
+    return report is not None and report.is_paused
+
+
+def is_unconfirmed(slot: Slot) -> bool:
+    """Return whether the host of a program's run has yet to apply a pause or its end."""
+    run = slot.run
+    if run is None or not (run.is_active or run.is_fence_suspended):
+        return False
+    if slot.has_outdated_self_fence:
+        return True
+
+    if slot.desired.is_paused:
+        return run.is_active and not is_paused_on_host(slot, run.address)
+    return is_paused_on_host(slot, run.address)
+
+
 def with_suspension(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
     """Return the next assigned run of a slot with an up-to-date `is_fence_suspended`."""
     is_suspended = bool(slot.rule.self_fence) and _is_suspended(cluster, slot, run)
@@ -64,19 +84,19 @@ def with_suspension(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
 
 def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
     # The pause has not reached it yet, or its host has confirmed the end of the pause.
-    if run.is_alive and run.self_fence_s:
+    if run.is_alive and run.self_fence_s and run.phase is not Phase.PENDING:
         return False
 
     # The mark outlasts a run, because `supervisorctl restart` begins another one without a master.
     before = slot.run
     was_suspended = bool(before and before.is_fence_suspended and before.address == run.address)
     if slot.desired.is_paused:
-        return was_suspended or run.is_alive
+        return was_suspended or (run.is_alive and not run.self_fence_s)
     if not was_suspended:
         return False
 
     if cluster.is_reporting(run.address):
-        return run.is_alive
+        return run.is_alive or is_paused_on_host(slot, run.address)
 
     # An operator has confirmed that the host is off, or has removed it from the cluster.
     is_off = slot.desired.resume.address == run.address or run.address not in cluster.hosts

@@ -105,7 +105,8 @@ class Reports:
             is_new = is_current and run.run_id > known.highest_run_id
         if is_new:
             highest_run_id = max(known.highest_run_id, report.highest_run_id)
-            self._put(host.name, ProgramReport(report.namespec, highest_run_id, run))
+            ended = ProgramReport(report.namespec, highest_run_id, run, is_paused=known.is_paused)
+            self._put(host.name, ended)
         return is_new
 
     def _update(self, host: str, report: ProgramReport) -> None:

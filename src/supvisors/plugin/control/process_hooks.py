@@ -24,6 +24,7 @@ from supervisor.process import ProcessGroupBase, Subprocess
 from supervisor.states import STOPPED_STATES, ProcessStates
 
 from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, Run, StartMode
+from supvisors.plugin.config.program_kind import floating_ip_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.causes import Causes
 from supvisors.plugin.control.command_line import without_command_line
@@ -161,6 +162,9 @@ class ProcessHooks:
             with contextlib.suppress(Exception):
                 if self.notify is not None:
                     self.notify.export()
+                if floating_ip_of(process.config):  # it looks there for a pause
+                    options = process.config.options.supvisors.effective
+                    os.environ["SUPVISORS_STATE_DIR"] = options["state_dir"].strip()
             try:
                 if self._fence_guard is not None:
                     self._fence_guard.add_this_process(self.namespec, process.config.stopsignal)

@@ -21,6 +21,7 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.runs import (
     BY_SELF_FENCE,
+    BY_UPDATE,
     CauseCode,
     CheckOutcome,
     Disturbance,
@@ -236,9 +237,23 @@ class RunControl:
         if self._families:
             self._respawn_unhealthy()
         self._start_retries.poll()
+        self._restart_updated()
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
         self.files.save_runs(tuple(self.tracker.programs.updated.values()))
+
+    def _restart_updated(self) -> None:
+        """Start the paused services that `supervisorctl update` has stopped without a master."""
+        programs = self.tracker.programs
+        for namespec in list(programs.updated):
+            # A deployment starts its own programs, in `plugin/update/`.
+            if not programs.report(namespec).is_paused or programs.report(namespec).update:
+                continue
+
+            hooks = hooks_of(self._process(namespec))
+            if hooks is not None and self.tracker.resume_after_update(namespec):
+                with hooks.causes.attributed_to(BY_UPDATE):
+                    hooks.process.spawn()
 
     def fence(self) -> None:
         """Stop the `self_fence` programs whose permit from the master has expired.

@@ -138,17 +138,6 @@ class StartConditions:
         """Return whether an operator stopped the program, and no later start here undid that."""
         return self.instruction(program.namespec).stopped_at > program.generation
 
-    def needs_permit(self, program: Program) -> bool:
-        """Return whether `self_fence` forbids a manual start of a program on this host."""
-        instruction = self.instruction(program.namespec)
-        if not instruction.self_fence_s:
-            return False
-
-        # Once a pause has unfenced its run, the master replaces it only if this host is known to be
-        # off. So `supervisorctl restart` can work while the other hosts are down.
-        was_unfenced = program.run is not None and not program.run.self_fence_s
-        return not (instruction.is_paused and was_unfenced and not instruction.assigned_to)
-
     def obstacle(self, program: Program) -> Rejection | None:
         """Return the reason that prevents every kind of start of a program, or None."""
         instruction = self.instruction(program.namespec)

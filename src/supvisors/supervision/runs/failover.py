@@ -152,11 +152,36 @@ class FailoverPolicy:
         if instruction.assigned_to:
             is_known = self._conditions.has_master and not instruction.is_held
             return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
-        if self._conditions.needs_permit(self._programs.get(namespec)):
+        if self.needs_permit(namespec):
             return Rejection.SELF_FENCED
         has_left = any(map(self._has_left, self._unit_of(namespec)))
         was_here = instruction.is_assigned_here or self._programs.get(namespec).run is not None
         return None if was_here and not has_left else Rejection.NOT_HOME
+
+    def needs_permit(self, namespec: str) -> bool:
+        """Return whether `self_fence` forbids this host to start a program by itself.
+
+        Once a pause has unfenced a run, the master keeps the program and its colocated application
+        here until this host reports the end of the pause, or is known to be off. So `supervisorctl
+        restart` can work while the other hosts are down.
+        """
+        instruction = self._conditions.instruction(namespec)
+        if not instruction.self_fence_s:
+            return False
+        if not instruction.is_paused or instruction.assigned_to:
+            return True
+
+        # An init job has usually completed before the pause.
+        is_job = instruction.is_init_job or instruction.is_one_shot
+        witnesses = self._unit_of(namespec) if is_job else [instruction]
+        return not any(self._was_unfenced(each.namespec) for each in witnesses)
+
+    def _was_unfenced(self, namespec: str) -> bool:
+        # A run from before a reboot may have been replaced while this host was off.
+        program = self._programs.get(namespec)
+        if program.run is None or program.spawned_s is None:
+            return False
+        return not program.run.self_fence_s
 
     def release(self, namespec: str) -> None:
         """Record that a probe response lists the end of a program, so the master may replace it.

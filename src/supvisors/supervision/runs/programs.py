@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
@@ -119,6 +119,7 @@ class ProgramTable:
         self._stages: Mapping[str, UpdateStage] = {}
         self._defects: Mapping[str, Defect] = {}
         self._prepared: Mapping[str, Defect] = {}
+        self._paused: Set[str] = frozenset()
         self.operator_actions = OperatorActions()
         #: The highest run ID of any program whose record was dropped.
         self._dropped_run_id = 0
@@ -191,6 +192,9 @@ class ProgramTable:
 
     def _completed(self, report: ProgramReport) -> ProgramReport:
         """Return a report with the fields that do not belong to its run."""
+        if report.is_paused != (report.namespec in self._paused):
+            report = replace(report, is_paused=not report.is_paused)
+
         stage = self._stages.get(report.namespec, UpdateStage.NONE)
         defect = self._defects.get(report.namespec, Defect.NONE)
         prepared = self._prepared.get(report.namespec, Defect.NONE)
@@ -216,9 +220,19 @@ class ProgramTable:
         changed.update(name for name, _ in self._prepared.items() ^ prepared.items())
         self._defects = defects
         self._prepared = prepared
+        self._publish_again(changed)
 
+    def set_paused(self, namespecs: Set[str]) -> None:
+        """Set `is_paused` in the given programs' reports, and clear it in all others."""
+        changed = self._paused ^ namespecs
+        self._paused = namespecs
+
+        # A standby that has never had the program has nothing to confirm.
+        self._publish_again(name for name in changed if self.get(name).report is not None)
+
+    def _publish_again(self, namespecs: Iterable[str]) -> None:
         # `changed_s` stays, because it dates the end of the program's run.
-        for name in sorted(changed):
+        for name in sorted(namespecs):
             self.add(name).report = self._completed(self.report(name))
             self._changed[name] = None
 

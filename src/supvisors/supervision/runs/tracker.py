@@ -121,6 +121,7 @@ class RunTracker:
         spawned = (each for each in self.programs if each.has_process)
         previous = [(each, self.instruction(each.namespec)) for each in spawned]
         self.conditions.set_instructions(instructions, self._monotonic_s())
+        self.programs.set_paused({e.namespec for e in instructions.programs if e.is_paused})
         self._managed_stops = None
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
         is_reload = self._rules_digest not in ("", instructions.rules_digest)
@@ -194,7 +195,7 @@ class RunTracker:
         program = self.programs.get(namespec)
         if rejection := self.conditions.obstacle(program):
             return rejection
-        if self.conditions.needs_permit(program):
+        if self.failover.needs_permit(namespec):
             return Rejection.SELF_FENCED
         overrides = is_trusted and self.conditions.instructions.may_override_stops
         if not overrides and self.conditions.is_stopped(program):
@@ -274,9 +275,16 @@ class RunTracker:
 
     def _may_take_over(self, instruction: Instruction) -> bool:
         """Return whether this host makes a start that it had left to the master."""
+        if self.failover.needs_permit(instruction.namespec):
+            return False
+
+        # No master will start a paused program anywhere else, so there is no reason to wait.
+        if instruction.is_paused:
+            return not self.conditions.has_master
+
         since_s = self.conditions.silent_since_s
         is_alone = since_s is not None and self._monotonic_s() >= since_s + MASTER_WAIT_S
-        return is_alone and self.conditions.is_connected() and not instruction.self_fence_s
+        return is_alone and self.conditions.is_connected()
 
     def hand_over_retries(self, namespec: str, failures: int, startretries: int) -> bool:
         """Return whether Supervisor should give up on a start early, so that the master retries.
