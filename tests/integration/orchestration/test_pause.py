@@ -8,8 +8,11 @@ from xmlrpc.client import Fault
 
 import pytest
 
+from supvisors.cli.commands.http_server import user_name
 from tests.integration.orchestration.scenario import Program, Scenario
+from tests.support.cli.harness import run
 from tests.support.live.cluster import pause
+from tests.support.messages import assert_mentions
 
 DB: Final = "shop:db"
 #: A program of another application. When it is fenced, the paused one would have been too.
@@ -32,12 +35,13 @@ def warnings(scenario: Scenario, host: str) -> str:
 
 
 def hosts_of_starts(scenario: Scenario) -> list[str]:
-    return [run.host for run in scenario.recorded("started", DB)]
+    return [each.host for each in scenario.recorded("started", DB)]
 
 
 def test_paused_program_needs_no_agent_and_is_fenced_again_after_resume(scenario: Scenario) -> None:
     start(scenario)
     scenario.supvisors("beta").pause("shop", "new switch")
+    assert run("pause", "shop:*", "-c", scenario.hosts.by_name["beta"].conf).returncode == 0
     scenario.stop_agents()
     scenario.wait(lambda: not scenario.running_on(WITNESS), f"{WITNESS} is fenced")
     pause(SELF_FENCE_S / 2)  # until their former guard would have killed both
@@ -54,7 +58,8 @@ def test_paused_program_needs_no_agent_and_is_fenced_again_after_resume(scenario
     scenario.start_agents()
     scenario.wait_master()
     scenario.wait_running(DB)
-    assert "new switch" in warnings(scenario, "alpha")
+    assert_mentions(warnings(scenario, "alpha"), user_name(), "UTC", "beta", "new switch")
+    assert "is paused" in str(scenario.supvisors("alpha").why(DB))
     scenario.supvisors("alpha").resume()
     assert hosts_of_starts(scenario) == ["gamma"] * 3
     assert "new switch" not in warnings(scenario, "alpha")

@@ -40,7 +40,7 @@ def resume(context: CommandContext, applications: str, confirm_off: str) -> Defe
 
 def _names(context: CommandContext, applications: str) -> tuple[str, ...]:
     """Return the names in a list, after checking that they exist. An empty result means all."""
-    names = tuple(dict.fromkeys(applications.split()))
+    names = tuple(dict.fromkeys(name.removesuffix(":*") for name in applications.split()))
     for name in names:
         lookup.application(context.view, name)
     return names

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.command_table import top_level
+from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_address, complete_name
@@ -38,16 +39,17 @@ def pause(
 ) -> None:
     """Keep applications where they are during maintenance.
 
-    A paused application keeps running, and behaves as under plain Supervisor. It does not move,
-    fail over or fence itself, and a failed check restarts nothing. Supervisor's autorestart works,
-    and so do start, stop and restart. Hooks send nothing about it.
+    A paused application keeps running, and behaves as under plain Supervisor. It does not move or
+    fail over, self-fencing does not stop it, and a failed check restarts nothing. Supervisor's
+    autorestart works, and so do start, stop and restart. Hooks send nothing about it.
 
     The command needs a master. When it has returned, you can stop agents, switch off the other
     hosts or interrupt the network. 'supvisors status' warns until you run 'supvisors resume'.
     """
     names = _joined(applications)
+    agent = server.connect(conf, caller=user_name())
     with waiting_for("the hosts to apply the pause"):
-        server.connect(conf).pause(applications=names, reason=reason)
+        agent.pause(applications=names, reason=reason)
 
     undo = f"supvisors resume {names}".rstrip()
     print_result("pause", True, f"{_subject(applications)} paused, until '{undo}'", as_json)
@@ -77,9 +79,13 @@ def resume(
     A self-fenced program whose host cannot be reached may still be running there. It starts
     elsewhere only after --confirm-off, and until then the command exits with status 1.
     """
+    agent = server.connect(conf, caller=user_name())
     with waiting_for("the hosts to end the pause"):
-        server.connect(conf).resume(applications=_joined(applications), confirm_off=confirm_off)
-    print_result("resume", True, f"{_subject(applications)} resumed", as_json)
+        agent.resume(applications=_joined(applications), confirm_off=confirm_off)
+
+    # This is also true if there was no pause.
+    text = f"{_subject(applications)} not" if applications else "no application is"
+    print_result("resume", True, f"{text} paused now", as_json)
 
 
 def _joined(applications: list[str] | None) -> str:

@@ -21,9 +21,13 @@ from supvisors.client.supervisord import ANSWER_TIMEOUT_S, AgentClient, Server, 
 _T = TypeVar("_T")
 
 
-def connect(conf: str | None) -> AgentClient:
-    """Return a client for the agent of a configuration file or URL; see `find_server`."""
-    return AgentClient(find_server(conf), print_error)
+def connect(conf: str | None, *, caller: str = "") -> AgentClient:
+    """Return a client for the agent of a configuration file or URL; see `find_server`.
+
+    Args:
+        caller: the user name that the cluster records with the commands, if any.
+    """
+    return AgentClient(replace(find_server(conf), caller=caller), print_error)
 
 
 def call_supervisor(

@@ -24,7 +24,7 @@ def pause_warnings(records: Iterable[DesiredState]) -> Iterator[Notice]:
         yield Notice(
             APPLICATION_PAUSED,
             f"{record.name} does not fail over, because {pause.operator or 'an operator'} paused "
-            f"it on {pause.issued_at} at {began}{why}",
+            f"it at {began} from {pause.issued_at}{why}",
             f"when the maintenance is over, run 'supvisors resume {record.name}'",
             subject=f"application:{record.name}",
         )
@@ -33,12 +33,14 @@ def pause_warnings(records: Iterable[DesiredState]) -> Iterator[Notice]:
 def release_hint(slot: Slot) -> str:
     """Return how a program that a pause holds on its host can start elsewhere, or ''."""
     application = slot.namespec.partition(":")[0]
-    if slot.desired.is_paused:
+    run = slot.run
+    is_on_lost_host = run is not None and run.is_fence_suspended and run.is_presumed
+    if slot.desired.is_paused and not is_on_lost_host:
         return f"to let it run on another host, run 'supvisors resume {application}'"
 
-    if slot.run is None or not slot.run.is_fence_suspended:
+    if run is None or not run.is_fence_suspended:
         return ""
-    host = slot.run.address
+    host = run.address
     return (
         f"bring {host} back, or make sure that it is switched off and run "
         f"'supvisors resume {application} --confirm-off {host}'"

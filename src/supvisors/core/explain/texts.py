@@ -474,7 +474,7 @@ def explain(cluster: Cluster, outcome: SlotOutcome, blocker: str = "") -> str:
 
     # These clauses can apply in any state, and are empty otherwise.
     text = text.removesuffix(" ()") + _caveat(cluster, outcome)
-    text += _health_restarts(outcome) + _outdated_self_fence(slot) + _stall(cluster, slot)
+    text += _health_restarts(outcome) + _rule_not_in_effect(slot) + _stall(cluster, slot)
     link = _broken_link_of(cluster, outcome)
     return f"{text}; {link}" if link else text
 
@@ -659,10 +659,12 @@ def _duplicates(outcome: SlotOutcome) -> list[str]:
     return hosts[1:]
 
 
-def _outdated_self_fence(slot: Slot) -> str:
-    if not slot.has_outdated_self_fence:
-        return ""
-    return f"; it does not have its new self_fence of {slot.wanted_self_fence_s} s yet"
+def _rule_not_in_effect(slot: Slot) -> str:
+    if slot.has_outdated_self_fence:
+        return f"; it does not have its new self_fence of {slot.wanted_self_fence_s} s yet"
+    if slot.desired.is_paused and slot.active_run is not None:
+        return "; its application is paused, so it does not fail over"
+    return ""
 
 
 def hint(

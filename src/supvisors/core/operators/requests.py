@@ -413,14 +413,17 @@ class Requests:
         # The rules also name the applications whose hosts are all down.
         known = {*self._control_loop.applications, *self._processes.rules.applications}
         for name in request.names or sorted(filter(self._slots.is_managed, known)):
-            yield DesiredState(name, pause=replace(cause, subject=name))
+            # A repeated command keeps the reason, unless it has one of its own.
+            before = self._desired.get(name)
+            reason = cause.reason or (before.pause.reason if before.is_paused else "")
+            yield DesiredState(name, pause=replace(cause, subject=name, reason=reason))
 
     def _resume(self, request: Request, cause: Cause) -> _Records:
         host = cause.address
         if host and not self._slots.cluster(may_act=False).host(host).is_gone:
             text = (
                 f"nothing was resumed, because {host} still responds, or did so a few seconds ago. "
-                "Hint: start its agent, or switch it off and repeat the command"
+                "Hint: leave out --confirm-off, or repeat the command if it has only just gone off"
             )
             raise RequestRejectedError("FAILED", text)
 

@@ -4,12 +4,14 @@ A master replaces the run of a silent host after the stored `RunRecord.self_fenc
 never be shorter than one which the host has, or can still receive. A change therefore has three
 steps:
 
-1. The master stores the new time with a higher number, and waits for the longer of both times.
-2. Once that is committed, it sends them to the host, which accepts only a number above its own.
-3. When the host reports that number, no earlier command can take effect any more. The master then
-   waits for the new time alone.
+1. The master stores the new time, and increments the number `fence_change`. A failover would now
+   be delayed by the longer of the old and the new time.
+2. Once that is committed, `commands.py` sends both to the host, which accepts only a higher number.
+3. When the host reports that number, no earlier command can take effect any more. From then on,
+   only the new time delays a failover.
 
-The value 0 counts as the longest, because the host never stops such a run.
+The value 0 counts as the longest, because the host never stops such a run. The master treats it as
+any run without self-fencing, unless a pause is the reason; see `pauses.py`.
 `tests/simulation/model/fence_changes.pml` is a model of these steps.
 """
 

@@ -2,7 +2,7 @@
 
 A pause has these effects on the master. The plugin's part follows from `Instruction.is_paused`.
 
-- No failure strategy applies (`paused_rule`), so only `autorestart` restarts a crashed program.
+- No failure strategy stops or restarts a program (`paused_rule`). Only `autorestart` applies.
 - Each program can start only on its present host (`held_host`), even if that is drained.
 - Its runs get the `self_fence` 0, through `fence_changes.py`.
 
@@ -43,6 +43,8 @@ def held_host(application: Application, slot: Slot) -> str:
     run = slot.run
     if run is not None and run.is_fence_suspended:
         return run.address
+
+    # A replica is bound to its host anyway.
     if not slot.desired.is_paused or slot.replica:
         return ""
 
@@ -83,11 +85,12 @@ def with_suspension(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
 
 
 def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
-    # The pause has not reached it yet, or its host has confirmed the end of the pause.
+    # The pause has not reached it yet, or its host has confirmed the end of the pause. A PENDING
+    # run confirms nothing, because its host may never receive the command.
     if run.is_alive and run.self_fence_s and run.phase is not Phase.PENDING:
         return False
 
-    # The mark outlasts a run, because `supervisorctl restart` begins another one without a master.
+    # A suspension outlasts its run, because `supervisorctl restart` needs no master.
     before = slot.run
     was_suspended = bool(before and before.is_fence_suspended and before.address == run.address)
     if slot.desired.is_paused:
@@ -99,5 +102,5 @@ def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
         return run.is_alive or is_paused_on_host(slot, run.address)
 
     # An operator has confirmed that the host is off, or has removed it from the cluster.
-    is_off = slot.desired.resume.address == run.address or run.address not in cluster.hosts
-    return not is_off
+    confirmed_off_host = slot.desired.resume.address
+    return run.address != confirmed_off_host and run.address in cluster.hosts
