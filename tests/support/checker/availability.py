@@ -130,7 +130,9 @@ def _is_retried_in_place(cluster: HistoryView, causes: Causes, slot: Slot, at_s:
     breakdowns_s = (b.start_s for b in cluster.history.breakdowns if since_s < b.start_s < at_s)
     moments_s = sorted({since_s, at_s, *breakdowns_s, *_changes_s(cluster, since_s, at_s)})
     for begin_s, end_s in pairwise(moments_s):
-        if not any(cluster.works(slot, run, begin_s) for run in slot.alive(begin_s)):
+        # A worker that takes minutes to stop proves nothing about the run that follows it.
+        active = (run for run in slot.alive(begin_s) if begin_s < run.stopping_s)
+        if not any(cluster.works(slot, run, begin_s) for run in active):
             since_s = end_s
         elif end_s - since_s > DISTURBED_S:
             return False

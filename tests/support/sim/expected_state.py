@@ -31,7 +31,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.runs import Instruction
-from tests.support.checker.history import NEVER, Ending, History, application_of
+from tests.support.checker.history import NEVER, Ending, History, Origin, Run, application_of
 from tests.support.checker.slots import allowed_hosts
 from tests.support.checker.timeline import Timeline
 from tests.support.core import reference_model
@@ -327,14 +327,21 @@ def has_completed(history: History, namespec: str) -> bool:
 
     No host knows whether a run followed the completion if the two hosts were out of contact.
     """
-    is_concurrent = Timeline(history).is_concurrent
+    timeline = Timeline(history)
+
+    def is_unreported(run: Run) -> bool:
+        """Return whether it was started by hand on a silent host, which has never returned."""
+        is_hidden = timeline.has_fault(run.host, run.start_s, run.start_s)
+        is_manual = run.origin is Origin.SUPERVISORCTL
+        return is_manual and is_hidden and not timeline.is_back(run.host, run.start_s)
+
     rule = history.configuration.programs.get(namespec)
     is_single = rule is None or rule.single
     runs = [run for run in history.runs if run.program == namespec]
     return any(
         run.ending is Ending.COMPLETED
         and all(
-            other.start_s <= run.end_s or is_concurrent(other, run)
+            other.start_s <= run.end_s or timeline.is_concurrent(other, run) or is_unreported(other)
             for other in runs
             if is_single or other.host == run.host
         )
