@@ -82,6 +82,9 @@ def test_one_key_pauses_and_resumes_an_application(hosts: LiveCluster, top: Term
     top.wait(r"^Resume shop\?")
     top.press("y")
     close_outcome(top, "✓ shop is resumed")
+    top.press("/", "Escape")
+    top.wait("q quit", without="/ shop")
+    top.press("go")
 
 
 def test_start_restart_and_stop_work_and_record_the_user(hosts: LiveCluster, top: Terminal) -> None:

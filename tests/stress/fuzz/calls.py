@@ -47,6 +47,9 @@ from tests.support.core.managed import ManagedCluster
 FITTING: Final[dict[str, tuple[object, ...]]] = {
     "named": (*RULES, "shop:*", "tool:plain"),
     "name": ("shop", "shop", "beta", "gamma", "tool"),
+    "applications": ("", "shop", "shop tool"),
+    "reason": ("", "new switch"),
+    "confirm_off": ("", "gamma"),
     "digest": ("0123456789abcdef",),
     "host": ("127.0.0.1", "delta"),
     "port": (0, 65001),

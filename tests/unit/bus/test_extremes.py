@@ -176,7 +176,7 @@ def table_messages() -> list[TableMessage]:
     rival = Vote(2, NAME, BOOT)
     version = Version(2, 1, NAME, BOOT)
     records = (
-        Assignment("shop:web", "", RunRecord(NAME, "tap-1", 1)),
+        Assignment("shop:web", "", RunRecord(NAME, "tap-1", 1, next_self_fence_s=10)),
         ApplicationRecord("shop", jobs=(JobRecord("shop:report"),)),
         ClusterRecord(),
         RulesRecord(1),

@@ -423,7 +423,7 @@ class Requests:
         if host and not self._slots.cluster(may_act=False).host(host).is_gone:
             text = (
                 f"nothing was resumed, because {host} still responds, or did so a few seconds ago. "
-                "Hint: leave out --confirm-off, or repeat the command if it has only just gone off"
+                "Hint: resume without the confirmation, or try again if it has only just gone off"
             )
             raise RequestRejectedError("FAILED", text)
 
