@@ -98,6 +98,17 @@ def test_finds_a_repair_within_seconds_and_a_new_defect_within_minutes(tmp_path:
     assert host.poll(PERIOD_S) is Defect.DIRECTORY
 
 
+def test_request_sees_a_change_that_directly_follows_an_examination(tmp_path: Path) -> None:
+    host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/release")
+    host.begin()
+
+    for change, expected in ((Path.mkdir, Defect.NONE), (Path.rmdir, Defect.DIRECTORY)):
+        change(tmp_path / "release")
+        assert not host.fitness.refresh()
+        assert host.reap() is expected
+        assert host.fitness.refresh()
+
+
 def test_reports_a_directory_that_an_init_job_has_created(tmp_path: Path) -> None:
     host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/data")
     host.begin()

@@ -12,7 +12,7 @@ from supvisors.core.view import StandbyStatus
 
 
 def examine_host(context: CommandContext, name: str) -> Deferred[ExaminationBody]:
-    """Make a host examine its programs with `failover`, unless it has just done so."""
+    """Make a host examine its programs with `failover`, or poll for the end of that."""
     lookup.check_address(context.addresses, name)
 
     # An agent of 3.0.0b1 could not decode the call. Its plugin reports no digests.

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 PERIOD_S: Final = 180
 #: An examination that takes longer has met a file system that hangs.
 TIMEOUT_S: Final = 10
-#: A request is answered with an examination that has ended at most this long ago.
+#: The result of a requested examination is kept for this long, for the caller that polls for it.
 FRESH_S: Final = 1
 
 #: The child writes the index of each program's result. A byte that it has not reached is 0.
@@ -64,6 +64,8 @@ class Fitness:
         self._ended_s = 0.0
         #: A definition has changed since the current examination began.
         self._is_outdated = False
+        #: A request has begun an examination, and has not received its end yet.
+        self._is_requested = False
         self._group_rules: tuple[GroupRule, ...] = ()
 
         #: The last results, including those of running programs, and when they were begun.
@@ -101,12 +103,17 @@ class Fitness:
             self._start()
 
     def refresh(self) -> bool:
-        """Return whether the reported results are current; otherwise begin an examination."""
-        if self._child.pid:
-            return self._check_timeout()
-        if self._now_s() >= self._ended_s + FRESH_S:
-            self._start()
-        return not self._child.pid
+        """Begin an examination for a caller that polls; return whether it has ended.
+
+        A periodic one does not count, because a script may have changed the files just after it.
+        """
+        is_abandoned = not self._child.pid and self._now_s() >= self._ended_s + FRESH_S
+        if not self._is_requested or is_abandoned:
+            self._handle_load()
+
+        is_finished = not self._child.pid or self._check_timeout()
+        self._is_requested = not is_finished
+        return is_finished
 
     def _handle_load(self, _event: object = None) -> None:
         self._is_outdated = True
@@ -139,6 +146,9 @@ class Fitness:
         """Return whether the child has timed out. No other is started before it has exited."""
         if self._now_s() < self._began_s + TIMEOUT_S:
             return False
+
+        # Another examination would hang too, so it is left to `poll`.
+        self._is_outdated = False
         self._child.kill()
         self._take_results()
         return True
