@@ -11,6 +11,7 @@ import re
 import resource
 import signal
 from collections import Counter
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -168,6 +169,18 @@ def test_busy_supervisord_keeps_a_program_whose_permit_its_agent_has_kept_renewi
     assert scenario.starts(DB) == 1
 
 
+def wait_accepted(scenario: Scenario, command: Callable[[], object]) -> None:
+    """Repeat a command that the master rejects until its voters have caught up after a fault."""
+
+    def succeeds() -> bool:
+        with suppress(Fault):
+            command()
+            return True
+        return False
+
+    scenario.wait(succeeds, "the command succeeds")
+
+
 def apply_self_fence(scenario: Scenario, host: str, seconds: int) -> None:
     """Give the first program of the rules another `self_fence`, by a command at a host."""
     rules = scenario.hosts.by_name[host].directory / "rules.xml"
@@ -178,7 +191,7 @@ def apply_self_fence(scenario: Scenario, host: str, seconds: int) -> None:
 def change_self_fence(scenario: Scenario, seconds: int) -> None:
     """Change the program's `self_fence`, and wait until its host has confirmed that."""
     master = scenario.wait_master()
-    apply_self_fence(scenario, master, seconds)
+    wait_accepted(scenario, lambda: apply_self_fence(scenario, master, seconds))
     pending = phrase("does not have its new self_fence", "core/explain/texts.py")
     scenario.wait(
         lambda: all(pending not in str(scenario.supvisors(name).why(DB)) for name in THREE_HOSTS),
@@ -248,7 +261,8 @@ def partition_during_command(directory: Path, command: str) -> Counter[str]:
             scenario.wait_master()
             host = wait_settled(scenario)
             other = scenario.hosts.others(host)[0]
-            getattr(scenario.supvisors(other), "resume" if command == "pause" else "pause")()
+            api = scenario.supvisors(other)
+            wait_accepted(scenario, api.resume if command == "pause" else api.pause)
 
             result = scenario.background.submit(getattr(scenario.supvisors(other), command))
             pause(2 * rng.random() ** 4)
