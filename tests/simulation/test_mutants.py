@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
-from supvisors.core.reconciler import move_history, moves
+from supvisors.core.reconciler import move_history, moves, placement
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.supervision.runs import health, tracker
@@ -367,9 +367,19 @@ def test_deliberately_patched_code_fails_a_scenario_that_the_real_code_passes(
     assert failure in run_world(scenario.world()).failures
 
 
+MOVED_DURING_PAUSE: Final = "pause/moved"
+
+
+def test_core_that_holds_no_paused_program_fails_a_seed(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert run_seed("paused-mesh", 3003).failures == {}
+    monkeypatch.setattr(placement, "held_host", lambda _application, _slot: "")
+    assert MOVED_DURING_PAUSE in run_seed("paused-mesh", 3003).failures
+
+
 def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
     failures = [mutant.failure for mutant in MUTANTS.values()]
     failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
     failures += [failure for failure, _, _ in PATCHES.values()]
     failures += [failure for failure, _, _ in DEPLOYMENT_PATCHES.values()]
+    failures.append(MOVED_DURING_PAUSE)
     assert {failure.partition("/")[0] for failure in failures} >= set(Property)
