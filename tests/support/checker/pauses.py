@@ -35,5 +35,10 @@ def _interventions(
         if run.ending is Ending.FENCED:
             yield "fenced", run.stopping_s, f"{run} was fenced"
 
+        # This copy was replaced before the pause, which cannot reach its lost host.
+        is_on_lost_host = cluster.timeline.is_partitioned(run.host, pause.confirmed_s)
+        if is_on_lost_host and len(alive) > 1:
+            continue
+
         for restart in run.health_restarts:
             yield "health-restart", restart.start_s, f"{run} was restarted as unhealthy"
