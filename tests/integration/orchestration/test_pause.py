@@ -16,7 +16,7 @@ from tests.support.messages import assert_mentions
 
 DB: Final = "shop:db"
 #: A program of another application. When it is fenced, the paused one would have been too.
-WITNESS: Final = "batch:writer"
+UNPAUSED: Final = "batch:writer"
 SELF_FENCE_S: Final = 6
 
 
@@ -24,10 +24,10 @@ def start(scenario: Scenario) -> None:
     """Start two self-fenced applications on gamma."""
     programs = (
         Program(name, "gamma,beta,alpha", autorestart=True, self_fence_s=SELF_FENCE_S)
-        for name in (DB, WITNESS)
+        for name in (DB, UNPAUSED)
     )
     scenario.start(*programs, synchro_timeout_s=20)
-    assert scenario.wait_running(DB) == scenario.wait_running(WITNESS) == "gamma"
+    assert scenario.wait_running(DB) == scenario.wait_running(UNPAUSED) == "gamma"
 
 
 def warnings(scenario: Scenario, host: str) -> str:
@@ -43,7 +43,7 @@ def test_paused_program_needs_no_agent_and_is_fenced_again_after_resume(scenario
     scenario.supvisors("beta").pause("shop", "new switch")
     assert run("pause", "shop:*", "-c", scenario.hosts.by_name["beta"].conf).returncode == 0
     scenario.stop_agents()
-    scenario.wait(lambda: not scenario.running_on(WITNESS), f"{WITNESS} is fenced")
+    scenario.wait(lambda: not scenario.running_on(UNPAUSED), f"{UNPAUSED} is fenced")
     pause(SELF_FENCE_S / 2)  # until their former guard would have killed both
     assert scenario.running_on(DB) == hosts_of_starts(scenario) == ["gamma"]
 
@@ -79,7 +79,7 @@ def test_paused_program_stays_through_a_drain_and_a_restart_of_supervisord(
         alpha.move_process(DB, "beta")
     with pytest.raises(Fault, match=r"shop stays on gamma.*supvisors resume shop"):
         alpha.drain("gamma", True)
-    assert scenario.wait_running(WITNESS) == "beta"
+    assert scenario.wait_running(UNPAUSED) == "beta"
 
     scenario.reboot("gamma")
     scenario.wait_master()
@@ -109,7 +109,7 @@ def test_resume_starts_no_second_copy_until_the_silent_host_is_confirmed_to_be_o
 
     # A new master must know about the unfenced copy too.
     scenario.restart_agents("alpha", "beta")
-    scenario.wait(lambda: "beta" in scenario.running_on(WITNESS), f"{WITNESS} fails over")
+    scenario.wait(lambda: "beta" in scenario.running_on(UNPAUSED), f"{UNPAUSED} fails over")
     scenario.assert_never(lambda: scenario.starts(DB) > 1, "no second copy")
     assert "--confirm-off gamma" in warnings(scenario, "alpha")
 

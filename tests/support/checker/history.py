@@ -485,11 +485,6 @@ class History:
     host_states: dict[str, HostState] = field(default_factory=dict)
     pauses: list[Pause] = field(default_factory=list)
 
-    def may_be_paused(self, application: str, start_s: float, end_s: float) -> bool:
-        """Return whether an application may have been paused at some time in a period."""
-        periods = (each.period for each in self.pauses if each.application == application)
-        return any(each.start_s <= end_s and start_s <= each.end_s for each in periods)
-
     def slow_stops(self, at_s: float) -> list[Run]:
         """Return the runs with a long `stopwaitsecs` that have begun to stop by a time."""
         usual_s = self.configuration.deadlines.stop_timeout_s

@@ -98,6 +98,7 @@ def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
     if not was_suspended:
         return False
 
+    # After `resume`, the host still has an unfenced run, or could begin one without a permit.
     if cluster.is_reporting(run.address):
         return run.is_alive or is_paused_on_host(slot, run.address)
 

@@ -365,7 +365,7 @@ class ProcessHooks:
             pipe = self.process.pipes.get(name)
 
             # If supervisord was started without standard streams, our end can take their place.
-            # The agent would then mistake supervisord for a descendant of the program.
+            # The agent would then treat supervisord as a descendant of the program.
             if pipe is not None and pipe > _STDERR_FD and has_other_end(pipe):
                 inodes.append(os.fstat(pipe).st_ino)
         return tuple(inodes)

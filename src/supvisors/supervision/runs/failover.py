@@ -173,8 +173,8 @@ class FailoverPolicy:
 
         # An init job has usually completed before the pause.
         is_job = instruction.is_init_job or instruction.is_one_shot
-        witnesses = self._unit_of(namespec) if is_job else [instruction]
-        return not any(self._was_unfenced(each.namespec) for each in witnesses)
+        related = self._unit_of(namespec) if is_job else [instruction]
+        return not any(self._was_unfenced(each.namespec) for each in related)
 
     def _was_unfenced(self, namespec: str) -> bool:
         # A run from before a reboot may have been replaced while this host was off.
