@@ -14,6 +14,7 @@ from tests.support.checker.history import Ending, Run
 from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.self_fence import AUTO_S, MESH, NATS, SELF_FENCE_S, STAR, cluster, endings
+from tests.support.sim.supervisord import Supervisord
 from tests.support.sim.world import World
 
 LONG: Final = pytest.mark.long("soak")
@@ -155,3 +156,37 @@ def test_program_returns_to_its_host_after_the_reboot_of_a_switch(
     names = NAMES[: 3 if topology is MESH else 4]
     faults = (Fault(12.0, "cut off", (name,), 25.0 + late_s * (name == host)) for name in names)
     assert endings(cluster(topology, host, *faults)) == [(host, Ending.FENCED), (host, None)]
+
+
+def stopped_without_agent(topology: Topology, host: str, *, is_restart: bool) -> World:
+    """Return a cluster in which an operator uses `supervisorctl` while the host's agent is down."""
+    world = cluster(topology, host, Fault(20.0, "kill agent", (host,), 50.0), self_fence_s=17)
+    act = world.hosts[host].when_awake
+    world.scheduler.schedule(21.0, lambda: act(lambda each: each.stop_manually(("shop", "db"))))
+
+    def start(supervisord: Supervisord) -> None:
+        assert supervisord.runs.failover.withdraw_stop("shop:db")
+
+    if is_restart:
+        world.scheduler.schedule(35.0, lambda: act(start))
+    return world
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("topology", "host"), [(MESH, "alpha"), (MESH, "gamma"), (STAR, "delta"), (NATS, "delta")]
+)
+def test_program_that_is_stopped_while_its_agent_is_down_stays_stopped(
+    topology: Topology, host: str
+) -> None:
+    world = stopped_without_agent(topology, host, is_restart=False)
+    assert endings(world) == [(host, Ending.STOPPED_BY_SUPERVISORCTL)]
+
+
+@pytest.mark.slow
+def test_program_that_is_restarted_while_its_agent_is_down_fails_over() -> None:
+    world = stopped_without_agent(MESH, "gamma", is_restart=True)
+    run_world(world)  # the checker has no model of a withdrawn stop
+    _, second = world.history.runs
+    assert (second.host, second.ending) == ("beta", None)
+    assert 35.0 < second.start_s < 45.0

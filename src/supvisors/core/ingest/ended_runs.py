@@ -21,6 +21,7 @@ _SHOWN_AS: Final = {
     Phase.CRASHED: (ProcessState.FATAL, CauseCode.CRASH),
     Phase.START_FAILED: (ProcessState.FATAL, CauseCode.CRASH),
     Phase.FENCED: (ProcessState.FATAL, CauseCode.SELF_FENCE),
+    Phase.STOPPED_LOCALLY: (ProcessState.STOPPED, CauseCode.OPERATOR),
 }
 
 

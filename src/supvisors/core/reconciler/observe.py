@@ -123,8 +123,9 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
     host = cluster.host(record.address)
 
     # The host has reported the end, but no master has recorded it. A job that completed just
-    # before a shutdown would otherwise run again.
-    if record.is_alive and host.state is not HostState.LATE:
+    # before a shutdown would otherwise run again. An operator's stop can still be withdrawn.
+    may_change = record.is_alive or record.phase is Phase.STOPPED_LOCALLY
+    if may_change and host.state is not HostState.LATE:
         last = slot.reported(record)
         if last is not None and last.phase not in ACTIVE_PHASES:
             record = _with_report(cluster, record, last)

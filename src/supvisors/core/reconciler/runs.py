@@ -128,7 +128,12 @@ def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
     A host stops a program that has `self_fence` when it loses contact with the master. The result
     is None for other programs, if the host reports, and if the caller is not the master.
     """
-    if not run.self_fence_s or not run.is_alive or cluster.inherited_s is None:
+    return permit_end_s(cluster, run) if run.is_alive else None
+
+
+def permit_end_s(cluster: Cluster, run: RunRecord) -> float | None:
+    """Return the same as `fenced_s`, also for a run that has already ended."""
+    if not run.self_fence_s or cluster.inherited_s is None:
         return None
 
     host = cluster.host(run.address)

@@ -34,6 +34,7 @@ from supvisors.core.reconciler.runs import (
     is_final,
     is_stopped_by_operator,
     is_superseded,
+    permit_end_s,
     restart_cause,
     until_stop_is_overdue,
     while_stopping,
@@ -391,7 +392,14 @@ def _update_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status | Non
     """Return the status of a program that an update or a reload has stopped, while that goes on."""
     host = cluster.host(run.address)
     if host.state is not HostState.REPORTING:
-        return _silent_host_status(cluster, run.address)
+        silent = _silent_host_status(cluster, run.address)
+
+        # Without its agent, the host cannot complete `supervisorctl restart` of a self-fenced
+        # program. It fails over at the same time as if it had kept running.
+        due_s = permit_end_s(cluster, run)
+        if silent is None or due_s is None:
+            return silent
+        return replace(silent, deadline_s=due_s) if cluster.now_s < due_s else None
 
     # The update never ends if supervisord has died or hangs. Without `failover`, a supervisord
     # that only hangs would later duplicate the program through `autostart`.

@@ -24,7 +24,7 @@ from supvisors.core.protocol.inputs import (
     TapRecord,
 )
 from supvisors.core.state.address import Address
-from supvisors.domain.runs import ProgramReport
+from supvisors.domain.runs import Phase, ProgramReport
 
 _NONE: Final[Mapping[str, ProgramReport]] = MappingProxyType({})
 
@@ -99,7 +99,9 @@ class Reports:
         if run is None or run.is_alive:
             return False
         if known.run is not None and known.run.is_same(run):
-            is_new = known.run.is_alive
+            # `supervisorctl start` or `update` has withdrawn an operator's stop.
+            was_stopped = known.run.phase is Phase.STOPPED_LOCALLY
+            is_new = known.run.is_alive or (was_stopped and run.phase is Phase.STOPPED_BY_UPDATE)
         else:
             is_current = host.stream.boot in (None, run.incarnation)
             is_new = is_current and run.run_id > known.highest_run_id

@@ -174,14 +174,7 @@ class FailoverPolicy:
         # An init job has usually completed before the pause.
         is_job = instruction.is_init_job or instruction.is_one_shot
         related = self._unit_of(namespec) if is_job else [instruction]
-        return not any(self._was_unfenced(each.namespec) for each in related)
-
-    def _was_unfenced(self, namespec: str) -> bool:
-        # A run from before a reboot may have been replaced while this host was off.
-        program = self._programs.get(namespec)
-        if program.run is None or program.spawned_s is None:
-            return False
-        return not program.run.self_fence_s
+        return not any(self._programs.get(each.namespec).is_fence_suspended for each in related)
 
     def release(self, namespec: str) -> None:
         """Record that a probe response lists the end of a program, so the master may replace it.

@@ -42,6 +42,8 @@ class Program:
         local_stop: the stop that ended its last run. Only `ProgramTable` sets it.
         was_taken: an agent's command has stopped it, and it has not been started here since.
         is_released: since its last start, a probe response has let the master replace it.
+        is_fence_suspended: its last run was alive without self-fencing during the present pause,
+            so the master holds the program on this host. Only `ProgramTable` sets it.
         is_autostart_over: `autostart` does not apply until its group is added again.
         has_process, is_running: its active run has a process, and that process is RUNNING.
         spawned_s: when its current or last process was spawned or adopted.
@@ -67,6 +69,7 @@ class Program:
     local_stop: LocalStop | None = None
     was_taken: bool = False
     is_released: bool = False
+    is_fence_suspended: bool = False
     is_autostart_over: bool = False
     has_process: bool = False
     is_running: bool = False
@@ -189,6 +192,15 @@ class ProgramTable:
             self.self_fenced[report.namespec] = run.self_fence_s
         else:
             self.self_fenced.pop(report.namespec, None)
+        self._update_suspension(program)
+
+    def _update_suspension(self, program: Program) -> None:
+        # A run that ended before this pause, or before a reboot, may have been replaced since.
+        run = program.run
+        if run is None or run.self_fence_s or program.namespec not in self._paused:
+            program.is_fence_suspended = False
+        elif run.is_alive:
+            program.is_fence_suspended = True
 
     def _completed(self, report: ProgramReport) -> ProgramReport:
         """Return a report with the fields that do not belong to its run."""
@@ -226,6 +238,8 @@ class ProgramTable:
         """Set `is_paused` in the given programs' reports, and clear it in all others."""
         changed = self._paused ^ namespecs
         self._paused = namespecs
+        for name in changed:
+            self._update_suspension(self.get(name))
 
         # A standby that has never had the program has nothing to confirm.
         self._publish_again(name for name in changed if self.get(name).report is not None)

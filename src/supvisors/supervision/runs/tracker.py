@@ -593,7 +593,7 @@ class RunTracker:
         return [
             self.programs.report(each.namespec)
             for each in sorted(changed, key=lambda each: each.changed_s)
-            if each.run and each.run.phase in _FINAL and not each.run.is_alive
+            if each.run and _is_final(each.run)
             if self.instruction(each.namespec).is_managed
         ][-ENDED_RUNS_MAX:]
 
@@ -662,3 +662,15 @@ class RunTracker:
     def _new_timestamp(self) -> int:
         self._timestamp = max(self._wall_ns(), self._timestamp + 1)
         return self._timestamp
+
+
+def _is_final(run: Run) -> bool:
+    """Return whether a run has ended, and this host will not follow it with another by itself."""
+    if run.is_alive:
+        return False
+
+    # `supervisorctl restart` can start any other program again without the agent. The master would
+    # replace a self-fenced one when its permit expires, although an operator has stopped it.
+    if run.phase in (Phase.STOPPED_LOCALLY, Phase.STOPPED_BY_UPDATE):
+        return run.self_fence_s > 0
+    return run.phase in _FINAL

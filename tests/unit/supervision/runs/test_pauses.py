@@ -45,6 +45,18 @@ def test_rebooted_host_needs_a_permit_because_it_may_have_been_confirmed_off() -
 
     runs = RunTracker("second", lambda: 6)
     runs.instruct(PAUSED)
-    runs.restore(before.programs.reports())
+    runs.restore(before.ended_runs())
     assert runs.run(WEB.namespec) is not None
+    assert startable(runs) == []
+
+
+def test_run_that_ended_before_the_pause_does_not_replace_a_permit() -> None:
+    """The master holds a program only on a host where it has run during the present pause."""
+    runs = with_unfenced_web()
+    runs.stop_locally(WEB.namespec)
+    runs.gone(WEB.namespec)
+    assert startable(runs) == [WEB, MIGRATE]
+
+    runs.instruct(Instructions(programs=PROGRAMS))
+    runs.instruct(PAUSED)
     assert startable(runs) == []
