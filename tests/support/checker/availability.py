@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 from tests.support.checker.causes import Causes, Kind, stops_application
-from tests.support.checker.convergence import is_held_up
+from tests.support.checker.convergence import follows_unfinished_update, is_held_up
 from tests.support.checker.failures import RESTARTING, conciliations, may_be_given_up
 from tests.support.checker.health import HEALTH_RESTART_WINDOW_S
 from tests.support.checker.history import Ending, FaultKind, Origin
@@ -85,7 +85,7 @@ def _check_service(
             violation = Violation(
                 Property.AVAILABILITY, kind, min(due_s, next_s), detail, is_open=next_s <= due_s
             )
-            report.add(violation, _exemption(slot, at_s))
+            report.add(violation, _exemption(cluster, slot, at_s))
             return
 
 
@@ -236,9 +236,9 @@ def _peace_s(cluster: HistoryView, slot: Slot, hosts: list[str], since_s: float)
     return PEACE_S + max(0.0, since_s - min(run.start_s for run in failed))
 
 
-def _exemption(slot: Slot, at_s: float) -> Exemption | None:
+def _exemption(cluster: HistoryView, slot: Slot, at_s: float) -> Exemption | None:
     last = slot.last_ended(at_s)
-    if last is not None and last.ending is Ending.UNFINISHED_UPDATE and not slot.alive(at_s):
+    if last is not None and follows_unfinished_update(cluster, slot, last) and not slot.alive(at_s):
         return Exemption.UNFINISHED_UPDATE
     request = slot.stopped.certainly_cleared(at_s)
     return request.exemption if request else None

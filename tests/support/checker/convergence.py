@@ -86,11 +86,25 @@ def _check_is_rightly_down(
     if not cluster.fitting_hosts(slot, now_s, avoid):
         return
     exemption = request.exemption
-    if last is not None and last.ending is Ending.UNFINISHED_UPDATE:
+    if last is not None and follows_unfinished_update(cluster, slot, last):
         exemption = Exemption.UNFINISHED_UPDATE
     elif last is not None and _has_completed_elsewhere(cluster, slot, last):
         exemption = Exemption.PARTITION
     report.add(_left_down(cluster, causes, slot, last, request), exemption)
+
+
+def follows_unfinished_update(cluster: HistoryView, slot: Slot, last: Run) -> bool:
+    """Return whether a run has ended for an interrupted update, which looks like a manual stop."""
+    if last.ending is not Ending.STOPPED_BY_AGENT:
+        return last.ending is Ending.UNFINISHED_UPDATE
+
+    # A stop on a disconnected host also stops the copy that has replaced the stopped one.
+    earlier = [run for run in slot.runs if run.start_s < last.start_s]
+    return any(
+        run.ending is Ending.UNFINISHED_UPDATE
+        and cluster.timeline.is_partitioned(run.host, last.start_s)
+        for run in earlier[-1:]
+    )
 
 
 def _has_completed_elsewhere(cluster: HistoryView, slot: Slot, last: Run) -> bool:
