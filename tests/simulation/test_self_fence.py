@@ -158,9 +158,10 @@ def test_program_returns_to_its_host_after_the_reboot_of_a_switch(
     assert endings(cluster(topology, host, *faults)) == [(host, Ending.FENCED), (host, None)]
 
 
-def stopped_without_agent(topology: Topology, host: str, *, is_restart: bool) -> World:
+def stopped_without_agent(topology: Topology, host: str, kind: str, *, is_restart: bool) -> World:
     """Return a cluster in which an operator uses `supervisorctl` while the host's agent is down."""
-    world = cluster(topology, host, Fault(20.0, "kill agent", (host,), 50.0), self_fence_s=17)
+    fault = Fault(20.0, kind, (host,), 50.0)
+    world = cluster(topology, host, fault, self_fence_s=AUTO_S[topology])
     act = world.hosts[host].when_awake
     world.scheduler.schedule(21.0, lambda: act(lambda each: each.stop_manually(("shop", "db"))))
 
@@ -176,16 +177,17 @@ def stopped_without_agent(topology: Topology, host: str, *, is_restart: bool) ->
 @pytest.mark.parametrize(
     ("topology", "host"), [(MESH, "alpha"), (MESH, "gamma"), (STAR, "delta"), (NATS, "delta")]
 )
+@pytest.mark.parametrize("kind", ["kill agent", "restart agent"])
 def test_program_that_is_stopped_while_its_agent_is_down_stays_stopped(
-    topology: Topology, host: str
+    topology: Topology, host: str, kind: str
 ) -> None:
-    world = stopped_without_agent(topology, host, is_restart=False)
+    world = stopped_without_agent(topology, host, kind, is_restart=False)
     assert endings(world) == [(host, Ending.STOPPED_BY_SUPERVISORCTL)]
 
 
 @pytest.mark.slow
 def test_program_that_is_restarted_while_its_agent_is_down_fails_over() -> None:
-    world = stopped_without_agent(MESH, "gamma", is_restart=True)
+    world = stopped_without_agent(MESH, "gamma", "kill agent", is_restart=True)
     run_world(world)  # the checker has no model of a withdrawn stop
     _, second = world.history.runs
     assert (second.host, second.ending) == ("beta", None)

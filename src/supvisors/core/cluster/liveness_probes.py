@@ -180,8 +180,14 @@ class LivenessProbes:
     def ended_runs(self) -> Iterator[tuple[str, ProgramReport]]:
         """Yield the ended runs that the supervisords of silent hosts list, each with its host."""
         for peer in self._addresses.of(self.responding):
-            if peer.state is AddressState.SILENT and (response := self.latest_response(peer)):
-                yield from ((peer.name, report) for report in response.ended)
+            response = self.latest_response(peer)
+            if response is None:
+                continue
+
+            # A host stays RUNNING while its agent may be restarting, but its permit can expire.
+            for report in response.ended:
+                if peer.state is AddressState.SILENT or (report.run and report.run.self_fence_s):
+                    yield peer.name, report
 
     def last_sign_s(self, peer: Address) -> float:
         """Return when a host last showed a sign of life, or when the wait for it began."""

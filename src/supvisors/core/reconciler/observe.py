@@ -121,11 +121,13 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
 
 def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
+    deadline_s = fenced_s(cluster, record)
+    has_permit_expired = deadline_s is not None and cluster.now_s >= deadline_s
 
     # The host has reported the end, but no master has recorded it. A job that completed just
     # before a shutdown would otherwise run again. An operator's stop can still be withdrawn.
     may_change = record.is_alive or record.phase is Phase.STOPPED_LOCALLY
-    if may_change and host.state is not HostState.LATE:
+    if may_change and (host.state is not HostState.LATE or has_permit_expired):
         last = slot.reported(record)
         if last is not None and last.phase not in ACTIVE_PHASES:
             record = _with_report(cluster, record, last)
@@ -133,8 +135,7 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
     # A self-fenced run is over when its permit has expired, even if its host is not declared
     # lost, and no earlier, even if it is.
     if record.self_fence_s:
-        deadline_s = fenced_s(cluster, record)
-        if deadline_s is None or cluster.now_s < deadline_s:
+        if not (has_permit_expired and record.is_alive):
             return record
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
         return replace(_ended(cluster, record, phase), is_presumed=True)
