@@ -10,7 +10,8 @@ One running program moves (`replacement_status`):
 
 The whole application moves, in a new round that repeats its init jobs (`Moves.next_move`):
 
-3. It is colocated, and a program that is needed or unproven has failed in the home.
+3. It is colocated, and a program that is needed or unproven has failed in the home, or the home
+   lacks a program that another one is waiting for.
 4. It is colocated, and one program must leave for case 1; or it is not, and all must evacuate.
 5. The loss, shutdown or reboot of a host has ended its last process.
 6. It is colocated, and would start on another host than its completed init job.
@@ -320,6 +321,15 @@ class Moves:
             if self._has_failed_in_home(outcome, run) and (move := self._move_for(outcome, run)):
                 return move
 
+        # Case 3: the only host that defines the database has returned, and the web server has been
+        # waiting for it on a standby.
+        for slot in filter(self._is_missing_in_home, self._slots):
+            home = self._record.home
+            cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=home)
+            move = Move(cause, self._record, awaits_slow_programs=bool(self._slow_programs(cause)))
+            if self._has_next_home(move, is_needed=True):
+                return move
+
         # Case 4: during a drain, the server keeps serving while a worker finishes its job.
         cause = self._cause_to_move_all()
         if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
@@ -427,6 +437,28 @@ class Moves:
 
         # It has stayed UNHEALTHY for lack of a standby, and one has become available.
         return slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_standby(slot)
+
+    def _is_missing_in_home(self, missing: Slot) -> bool:
+        """Return whether the home lacks a program without which a required one cannot start."""
+        home = missing.home
+        if not home or missing.live_runs or any(name in missing.candidates for name in home):
+            return False
+
+        # An update may be about to add it, or a move is already under way.
+        if any(slot.update for slot in self._slots) or not self._homes.has_begun_in_home():
+            return False
+
+        statuses = {each.slot.namespec: each.own_status for each in self._outcomes}
+        if not missing.rule.has_failover or statuses[missing.namespec].state is not State.UNSCHEDULABLE:
+            return False
+
+        # A host that returns with an old release must not attract an application that works.
+        return any(
+            entry.entry == missing.namespec
+            for slot in self._slots
+            if slot.rule.required and statuses[slot.namespec].state is State.STARTABLE
+            for entry in slot.unmet
+        )
 
     def _has_untried_standby(self, slot: Slot) -> bool:
         """Return whether a host is available on which a program's check has not failed yet."""
