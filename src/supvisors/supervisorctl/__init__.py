@@ -6,9 +6,13 @@ commands.
 
 from __future__ import annotations
 
+import socket
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from functools import partialmethod
-from typing import Any
+from http.client import HTTPException
+from typing import Any, Final
+from xmlrpc.client import Error as XmlRpcError
 from xmlrpc.client import Fault
 
 from supervisor.options import make_namespec
@@ -25,6 +29,8 @@ from supvisors.supervisorctl.rendering import Lines, tree
 from supvisors.text.plain_text import printable_lines
 
 __all__ = ["SupvisorsControllerPlugin", "make_supvisors_controller_plugin", "prepare"]
+
+PREVIEW_TIMEOUT_S: Final = 3.0
 
 _Method = Callable[..., None]
 
@@ -134,6 +140,31 @@ def _explain_rejections(own: Any) -> None:
     own._startresult = startresult
 
 
+def _warn_before_shutdown(own: Any) -> None:
+    """Make Supervisor's own `shutdown` warn if self-fenced applications need this host."""
+    original = own.do_shutdown
+
+    def do_shutdown(arg: str) -> None:
+        for warning in _warnings_about_loss(own.ctl):
+            sys.stderr.write(f"warning: {printable_lines(warning)}\n")
+        original(arg)
+
+    own.do_shutdown = do_shutdown
+
+
+def _warnings_about_loss(controller: Any) -> list[str]:
+    # systemd stops supervisord with this command, so an agent that hangs must not hold it up.
+    before_s = socket.getdefaulttimeout()
+    socket.setdefaulttimeout(PREVIEW_TIMEOUT_S)
+    try:
+        agent = controller.get_server_proxy("supvisors")
+        return list(agent.plan_loss(agent.get_summary()["address"]).get("warnings", ()))
+    except (OSError, HTTPException, XmlRpcError):
+        return []
+    finally:
+        socket.setdefaulttimeout(before_s)
+
+
 def make_supvisors_controller_plugin(controller: Any, **options: str) -> SupvisorsControllerPlugin:
     """Create the plugin. supervisorctl calls this factory.
 
@@ -150,6 +181,7 @@ def prepare(controller: Any, options: Mapping[str, str]) -> None:
     for plugin in controller.options.plugins:
         if isinstance(plugin, DefaultControllerPlugin):
             _explain_rejections(plugin)
+            _warn_before_shutdown(plugin)
     for name in sorted(options):
         controller.output(
             f"supvisors: the unknown option '{name}' in [ctlplugin:supvisors] is ignored. "

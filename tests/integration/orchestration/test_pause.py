@@ -12,6 +12,7 @@ from supvisors.cli.commands.http_server import user_name
 from tests.integration.orchestration.scenario import Program, Scenario
 from tests.support.cli.harness import run
 from tests.support.live.cluster import pause
+from tests.support.live.supervisorctl import PLUGIN
 from tests.support.messages import assert_mentions
 
 DB: Final = "shop:db"
@@ -166,3 +167,16 @@ def test_supervisorctl_update_starts_a_paused_program_without_a_master(scenario:
     hosts.by_name["gamma"].ctl("update")
     scenario.wait_recorded("started", DB, 2)
     assert scenario.running_on(DB) == ["gamma"]
+
+
+def test_supervisorctl_shutdown_warns_if_it_takes_the_quorum_away(scenario: Scenario) -> None:
+    start(scenario)
+
+    def shut_down(name: str) -> str:
+        host = scenario.hosts.by_name[name]
+        host.conf.write_text(host.conf.read_text() + PLUGIN)
+        return host.ctl("shutdown")
+
+    assert shut_down("alpha") == "Shut down\n"
+    scenario.wait_master("beta", "gamma")
+    assert_mentions(shut_down("beta"), "Shut down", "supvisors pause batch shop")
