@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 
 from supvisors.domain.notice import Notice, as_hint
@@ -10,6 +11,8 @@ from supvisors.text.plain_text import printable
 SECTION = "supvisors"
 #: The section that loads the plugin. Its other options are read as if they were in `SECTION`.
 PLUGIN_SECTION = "rpcinterface:supvisors"
+#: An error can become a warning, which the role `watch` and all hooks receive.
+_URL_CREDENTIALS = re.compile(r"(?s)://.*@")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +49,8 @@ class ConfigProblem:
         """The location and the description, without the hint."""
         location = self.file + (f":{self.line}" if self.line else "")
         section = f"[{self.section}]" if self.section else ""
-        option = f"{self.option} = {self.value!r}" if self.value else self.option
+        value = _URL_CREDENTIALS.sub("://…@", self.value)
+        option = f"{self.option} = {value!r}" if value else self.option
         subject = " ".join(filter(None, (section, option)))
         text = ": ".join(filter(None, (location, subject, self.problem)))
         return printable(" ".join(text.split()))

@@ -92,7 +92,9 @@ class SectionReader:
             if near
             else f"Remove it; the valid options are {known}"
         )
-        self.add_error(name, "unknown option", hint)
+
+        # An invented option, such as `http_password`, may hold a secret.
+        self.problems.append(replace(self._make_problem(name, "unknown option", hint), value=""))
 
     def _make_problem(self, name: str, problem: str, hint: str) -> ConfigProblem:
         file, line = self._where(name)

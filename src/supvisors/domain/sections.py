@@ -31,6 +31,9 @@ RULE_OPTIONS: Final = GROUP_OPTIONS | PROGRAM_OPTIONS
 CHECK_OPTIONS: Final = frozenset({"readiness", "liveness", "memory_limit"})
 #: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
 _LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
+#: Stands in the cluster's rules for a part of a check that comes from a host's environment. It is
+#: valid wherever a check allows a text, so that 3.0.0b1 can read these rules.
+HIDDEN_TEXT: Final = "__hidden__"
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"
 
@@ -68,10 +71,12 @@ class LoadedChecks(NamedTuple):
         section: it has only `CHECK_OPTIONS`.
         is_complete: the process has no other checks. Otherwise the cluster's rules supply those
             that the section lacks, as for an application with XML rules.
+        has_private_readiness: its readiness check has a text from the environment.
     """
 
     section: Section = Section("", "", 0, {})
     is_complete: bool = False
+    has_private_readiness: bool = False
 
     @property
     def values(self) -> dict[str, str]:

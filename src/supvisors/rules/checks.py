@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from supvisors.config.table import OptionKind
 from supvisors.domain.model import Check, CheckKind
-from supvisors.rules.diagnostics import Diagnostics, join
+from supvisors.rules.diagnostics import Diagnostics, OptionLine, join
 from supvisors.rules.table import integer
 
 if TYPE_CHECKING:
@@ -23,6 +23,7 @@ _HEADER_MAX: Final = 8000
 _HEADER_NAME: Final = re.compile("[A-Za-z0-9_-]+")
 _HEADER_VALUE: Final = re.compile(f"[ -~]{{1,{_HEADER_MAX}}}")
 _HOST: Final = re.compile(r"(\w[\w.-]*|\[[0-9A-Fa-f:]+\])(:[0-9]+)?")
+_LIKE_NUMBER: Final = re.compile(r"-?[0-9.]{1,6}[a-z]{0,3}")
 #: If a host is a loopback address for both process numbers, it is one for every number.
 _SAMPLE_NUMBERS: Final = (0, 1)
 #: The width is limited, so that an expansion cannot produce a huge text.
@@ -73,10 +74,10 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
             f"has {' and '.join(kinds) or 'none'}"
         )
         hint = f'Give one of these attributes, for example: <{element.tag} tcp="8080"/>'
-        diagnostics.add_error(element.line, path, problem, hint, element.text)
+        diagnostics.add_error(element.line, path, problem, hint)
     elif element.text:
         problem = "this element has only attributes, and no text"
-        diagnostics.add_error(element.line, path, problem, "Remove the text", element.text)
+        diagnostics.add_error(element.line, path, problem, "Remove the text")
     values: dict[str, Any] = {}
     for name, text in element.attributes.items():
         if name in syntax.attributes:
@@ -85,8 +86,7 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
                 values[name] = kind.read(text if name == CheckKind.LOG else text.strip(" \t\r\n"))
             except ValueError as error:
                 hint = f'Use {kind.allowed}, for example: {name}="{kind.example}"'
-                # An invalid URL or a command can have a password anywhere.
-                shown = "" if name in (CheckKind.HTTP, CheckKind.EXEC) else text
+                shown = text if _may_quote(element, name) else ""
                 diagnostics.add_error(element.line, join(path, name), str(error), hint, shown)
     headers = _read_headers(element, join(path, "header"), diagnostics)
     if len(diagnostics.problems) > errors_before:
@@ -100,6 +100,17 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
         return Check(kinds[0], period_s=values[kinds[0]], within_s=values.get("within", 0))
     numbers = {_FIELDS[name]: values[name] for name in syntax.numbers if name in values}
     return Check(kinds[0], values[kinds[0]], headers=headers, **{**syntax.defaults, **numbers})
+
+
+def _may_quote(check: Element, attribute: str) -> bool:
+    """Return whether an error may show the value of an attribute, because it cannot be a secret."""
+    # A URL or a command can have a password anywhere.
+    if attribute in (CheckKind.HTTP, CheckKind.EXEC):
+        return False
+
+    # In Supervisor's files, any value may come from the environment.
+    is_option = isinstance(check.line, OptionLine)
+    return not is_option or bool(_LIKE_NUMBER.fullmatch(check.attributes[attribute]))
 
 
 def _read_headers(
@@ -140,9 +151,14 @@ def _read_http(text: str) -> str:
     target = _template(text)
     if not re.fullmatch(r"(?i:https?)://[!-~]+", target):
         raise ValueError("not an http or https URL of ASCII characters without spaces")
-    for number in _SAMPLE_NUMBERS:
-        _check_own_host(urlsplit(_sample(target, number)).hostname or "")
-    url = urlsplit(_sample(target))
+    try:
+        samples = [urlsplit(_sample(target, number)) for number in _SAMPLE_NUMBERS]
+    except ValueError:  # its message may quote a part of a password
+        raise ValueError("the brackets in the URL do not enclose an IPv6 address") from None
+    for sample in samples:
+        _check_own_host(sample.hostname or "")
+
+    url = samples[-1]
     if "@" in url.netloc:
         raise ValueError("a check cannot send a user name or password")
     _, colon, port = url.netloc.rpartition("]")[2].partition(":")

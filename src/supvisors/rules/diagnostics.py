@@ -74,6 +74,8 @@ class Diagnostics:
         """Return a message in the syntax of the file that has the line, without recording it."""
         value = hide_url_secrets(value)
         if isinstance(line, OptionLine):
+            # A line that is indented by accident, such as `environment`, continues the value.
+            value = re.sub(r"(?s)(\n\w+\s*=).*", r"\1 …", value)
             for xml, option in _AS_OPTIONS:
                 problem = re.sub(xml, option, problem)
                 hint = re.sub(xml, option, hint)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from typing import Any, Final
 
 from supvisors.domain import patterns
@@ -268,7 +269,8 @@ class _Reader:
                     hint = f"Write it as an element: <{name}>...</{name}>"
                 own = join(path or element.tag, name)
                 problem = "this attribute is not allowed here"
-                self.diagnostics.add_error(element.line, own, problem, hint, _shown(name, value))
+                shown = "" if element.tag in CHECK_ELEMENTS else _shown(name, value)
+                self.diagnostics.add_error(element.line, own, problem, hint, shown)
 
     def _check(
         self, element: Element, path: str, attributes: Sequence[str], children: Sequence[str]
@@ -322,7 +324,10 @@ def _is_valid_pattern(text: str) -> bool:
 
 
 def _shown(name: str, value: str) -> str:
-    return "" if name.startswith("header") else value
+    """Return the value of an unknown name, unless that may be a command or a check."""
+    harmless = (*_ROWS["application"], *_ROWS["program"], "name", "pattern")
+    closest = get_close_matches(name, (*harmless, *CHECK_ELEMENTS, "header"), n=1)
+    return value if closest and closest[0] in harmless else ""
 
 
 def _misplaced_hint(name: str, known: Sequence[str], what: str) -> str:

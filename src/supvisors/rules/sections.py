@@ -5,8 +5,10 @@ from __future__ import annotations
 import ipaddress
 import shlex
 from collections.abc import Iterator
+from difflib import get_close_matches
 from typing import Final
 
+from supvisors.domain.model import CheckKind
 from supvisors.domain.sections import GroupSections, Section
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.diagnostics import Diagnostics, OptionLine
@@ -84,10 +86,15 @@ def option_elements(section: Section, diagnostics: Diagnostics) -> Iterator[Elem
 def _check_element(option: str, value: str, line: int) -> Element:
     attributes: dict[str, str] = {}
     headers = []
-    for word in shlex.split(value):
+    for number, word in enumerate(shlex.split(value), 1):
         name, has_value, text = word.partition("=")
         if not has_value:
             raise ValueError("a word has no equals sign")
+
+        # Without quotes, the token in `header=Authorization: dXNlcg==` becomes a name.
+        known = (*CHECK_ELEMENTS[option].attributes, "header")
+        if not get_close_matches(name.lower(), (*known, *CheckKind, "failures")):
+            raise ValueError(f"word {number} begins with none of the names {', '.join(known)}")
         if name in attributes:
             raise ValueError(f"{name} is given twice")
         if name == "header":

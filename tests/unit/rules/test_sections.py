@@ -18,7 +18,7 @@ from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.ignored_options import ignored_options
-from supvisors.rules.section_checks import with_section_checks
+from supvisors.rules.section_checks import check_errors, with_section_checks
 from supvisors.rules.summary import describe_moves
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS, ElementRow
 from tests.support.live.harness import BASE
@@ -301,3 +301,64 @@ def test_a_schedule_beside_a_program_switches_it_off_unless_it_is_evidently_a_se
     text = shop(group, web).replace("= web", "= web, tool")
     text += f"[program:tool]\ncommand = true\n{tool}\n"
     assert start_mode_of(read(tmp_path, text).configs["shop:web"]) is mode
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        'command="redis-cli -a %(ENV_WORD)s ping"',
+        'exec="redis-cli -a %(ENV_WORD)s ping"',
+        "tcp=redis://:%(ENV_WORD)s@localhost",
+        "tcp=1 timeout=%(ENV_WORD)s",
+        "http=http://me:[%(ENV_WORD)s]@localhost/",
+        'http="http://localhost/a %(ENV_WORD)s"',
+        'http=http://localhost/ Header="Authorization: Bearer %(ENV_WORD)s"',
+        "http=http://localhost/ header=Cookie: session=%(ENV_WORD)s",
+        "http=http://localhost/ header=Authorization: %(ENV_WORD)s== %(ENV_WORD)s==",
+        "tcp=1\nmemory_limit = 1GB\n  environment = PASSWORD=%(ENV_WORD)s",
+    ],
+)
+def test_error_in_a_check_names_its_line_but_no_secret(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, check: str
+) -> None:
+    monkeypatch.setenv("WORD", "hunter2")
+    reading = read(tmp_path, shop(web=f"liveness = {check}"))
+    shown = str(
+        [str(each) for each in check_errors([checks_of(reading.configs["shop:web"]).section])]
+    )
+    assert "shop.conf:" in shown
+    assert "hunter2" not in shown
+
+    with pytest.raises(ConfigError) as raised:
+        from_options(tmp_path, shop(web=f"liveness = {check}"))
+    assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("check", "is_portable"),
+    [
+        ("http=http://localhost:%(ENV_PORT)s/health header='Host: shop'", True),
+        ("tcp=%(ENV_PORT)s", True),
+        ("http=http://localhost:%(ENV_PORT)s/health?token=%(ENV_WORD)s", False),
+        ("http=http://localhost?token=%(ENV_WORD)s", False),
+        ("http=http://localhost/ header='Authorization: Bearer %(ENV_WORD)s'", False),
+        ("http=http://localhost/ header=Host:%(ENV_WORD)s", False),
+        ("log='licence %(ENV_WORD)s accepted'", False),
+        ("%(ENV_CHECK)s", False),
+    ],
+)
+def test_rules_for_the_cluster_have_no_text_from_the_environment(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, check: str, is_portable: bool
+) -> None:
+    monkeypatch.setenv("WORD", "hunter2")
+    monkeypatch.setenv("PORT", "8080")
+    monkeypatch.setenv("CHECK", "http=http://localhost/hunter2 header=Key:hunter2")
+    text = shop(web=f"readiness = {check} within=7")
+    reading = read(tmp_path, text)
+    assert "hunter2" not in str(reading.rule_sections)
+
+    shared = from_options(tmp_path, text).process("shop", "web")
+    own = with_section_checks(shared, checks_of(reading.configs["shop:web"]))
+    assert shared.readiness is not None
+    assert shared.readiness.within_s == 7
+    assert own == shared if is_portable else "hunter2" in str(own.readiness)

@@ -49,7 +49,7 @@ from supvisors.daemon.tasks import in_thread, start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, describe_check
-from supvisors.domain.sections import NO_LOADED_CHECKS, LoadedChecks
+from supvisors.domain.sections import HIDDEN_TEXT, NO_LOADED_CHECKS, LoadedChecks
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.rules.section_checks import with_section_checks
 from supvisors.supervision.fence_guard import now_s
@@ -83,6 +83,10 @@ _OUTPUT_LOST: Final = (
     "the output of the process was lost when its supervisord died",
     "restart the process",
 )
+_FOREIGN_VARIABLE: Final = (
+    "the check in the cluster's rules uses the environment of another host",
+    "add the check to the program's section on this host, and run 'supvisors cluster update'",
+)
 _NO_SPARE_FILES: Final = (
     "the agent is close to its limit on open files",
     "raise minfds in [supervisord], and restart supervisord",
@@ -91,8 +95,8 @@ _NO_SPARE_FILES: Final = (
 _checks_of: Final = attrgetter("readiness", "liveness", "memory_limit_bytes")
 
 
-class _RootNotAllowedError(AttemptError):
-    """A command was skipped, because it must not run as root."""
+class _SkippedError(AttemptError):
+    """This host may not run a check, such as a command that must not run as root."""
 
 
 class _InvalidCommandError(AttemptError):
@@ -397,7 +401,7 @@ class Monitor:
         """Return why an attempt failed, or '' if it succeeded, and a hint."""
         try:
             return await self._attempt("readiness", check), ""
-        except _RootNotAllowedError:
+        except _SkippedError:
             # The process must not be held down. The new key keeps the warning after this task.
             self.warnings["skipped"] = self.warnings.pop("readiness")
             return "", ""
@@ -645,6 +649,8 @@ class Monitor:
         facts = self._facts
         if check.kind in (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC) and not has_spare_files():
             raise AttemptError(*_NO_SPARE_FILES)
+        if check.target.endswith(HIDDEN_TEXT) or HIDDEN_TEXT in dict(check.headers).values():
+            raise _SkippedError(*_FOREIGN_VARIABLE)
 
         match check.kind:
             case CheckKind.TCP:
@@ -703,7 +709,7 @@ class Monitor:
             self._root_problems.pop(key, None)
             raise AttemptError(str(why), "raise the host's task limit") from why
         if why:
-            raise _RootNotAllowedError(why, ROOT_HINT.format(name))
+            raise _SkippedError(why, ROOT_HINT.format(name))
 
     async def _search_logs(self, text: str) -> str:
         """Search the output that was written since the last attempt.
@@ -749,7 +755,9 @@ class Monitor:
 
     def _reason(self, element: str, check: Check, result: str, hint: str = "") -> str:
         """Return a text for `health_reason`. A long one loses part of its target, or its hint."""
-        subject = f"{element} {describe_check(check.kind, self._target(check))}"
+        is_private = check.kind is CheckKind.LOG and self._loaded.has_private_readiness
+        target = "" if is_private else self._target(check)
+        subject = f"{element} {describe_check(check.kind, target)}"
         reason = f"{subject} {result}" + (f". Hint: {hint}" if hint else "")
         if len(reason) > ERROR_LENGTH_MAX:
             reason = f"{subject[: ERROR_LENGTH_MAX // 2]} {result}"

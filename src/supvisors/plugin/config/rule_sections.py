@@ -22,6 +22,7 @@ from supvisors.domain.sections import (
     ADDRESS_PROCESS,
     CHECK_OPTIONS,
     GROUP_OPTIONS,
+    HIDDEN_TEXT,
     NO_LOADED_CHECKS,
     PROGRAM_OPTIONS,
     RULE_OPTIONS,
@@ -34,6 +35,7 @@ from supvisors.domain.sections import (
 from supvisors.files.reading import opened
 from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.config.shared_checks import shared_check
 from supvisors.plugin.config.start_mode import set_start_modes
 
 ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
@@ -166,9 +168,9 @@ class _SectionReader:
         self._read_names: dict[str, frozenset[str]] = {}
 
     def read(self, header: str, group: str, names: frozenset[str]) -> Section:
-        """Return a section with those of its options that have one of the names."""
+        """Return a section for the cluster's rules, with its options that have one of the names."""
         self._read_names[header] = names
-        return self._section(header, group, names)
+        return self._shared(self._section(header, group, names), group)
 
     def read_checks(self, header: str, group: str, has_failover: bool) -> LoadedChecks:
         """Return the health checks in a program's section."""
@@ -176,11 +178,22 @@ class _SectionReader:
         is_complete = has_failover and not self._parser.has_option(header, "reference")
         if not any(self._parser.has_option(header, name) for name in CHECK_OPTIONS):
             return LoadedChecks(is_complete=is_complete)
-        return LoadedChecks(self._section(header, group, CHECK_OPTIONS), is_complete)
+
+        section = self._section(header, group, CHECK_OPTIONS)
+        readiness, _ = self._shared(section, group).options.get("readiness", ("", 0))
+        return LoadedChecks(section, is_complete, has_private_readiness=HIDDEN_TEXT in readiness)
+
+    def _shared(self, section: Section, group: str) -> Section:
+        """Return a section without the texts that its checks take from the environment."""
+        options = dict(section.options)
+        for name in options.keys() & {"readiness", "liveness"}:
+            expanded, line = options[name]
+            written = _expand(self._parser.get(section.header, name), _names(section.header, group))
+            options[name] = shared_check(expanded, written), line
+        return section._replace(options=options)
 
     def _section(self, header: str, group: str, names: frozenset[str]) -> Section:
-        known = {**self._options.environ_expansions, "group_name": group}
-        known["program_name"] = header.partition(":")[2].strip()
+        known = {**self._options.environ_expansions, **_names(header, group)}
         written = {
             name: (_expand(value, known), self._line(header, name))
             for name, value in self._parser.items(header)
@@ -233,6 +246,10 @@ def _add_address(options: ServerOptions, group: ProcessGroupConfig, command: lis
         line = shlex.join(command).replace("%", "%%")
         parser[ADDRESS_SECTION] = {"command": line, "autorestart": "true", "autostart": "false"}
         group.process_configs += options.processes_from_section(parser, ADDRESS_SECTION, group.name)
+
+
+def _names(header: str, group: str) -> dict[str, str]:
+    return {"group_name": group, "program_name": header.partition(":")[2].strip()}
 
 
 def _expand(value: str, known: Mapping[str, str]) -> str:
