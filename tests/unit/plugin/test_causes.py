@@ -66,15 +66,25 @@ def test_automatic_start_is_recorded_as_autostart_or_autorestart() -> None:
     assert (tracked.cause, tracked.restarts) == (A_RULE, 0)
 
 
-def test_retry_after_backoff_keeps_the_cause_and_restart_count() -> None:
+def test_retry_after_backoff_keeps_the_cause_and_counts_as_a_restart() -> None:
     tracked = Causes()
     with tracked.attributed_to(A_RULE):
         tracked.record_start(ProcessStates.STOPPED)
     is_automatic(tracked, ProcessStates.BACKOFF)
-    assert (tracked.cause, tracked.restarts) == (A_RULE, 0)
+    assert (tracked.cause, tracked.restarts) == (A_RULE, 1)
     is_automatic(tracked, ProcessStates.EXITED)
     is_automatic(tracked, ProcessStates.BACKOFF)
-    assert (tracked.cause, tracked.restarts) == (BY_AUTORESTART, 1)
+    assert (tracked.cause, tracked.restarts) == (BY_AUTORESTART, 3)
+
+
+def test_retry_by_the_master_counts_only_where_the_program_has_failed() -> None:
+    tracked = Causes()
+    for count, state in enumerate(
+        (ProcessStates.STOPPED, ProcessStates.EXITED, ProcessStates.FATAL)
+    ):
+        with tracked.attributed_to(ProcessCause(CauseCode.RECOVERY, "it has crashed")):
+            tracked.record_start(state)
+        assert tracked.restarts == count
 
 
 @pytest.mark.parametrize(

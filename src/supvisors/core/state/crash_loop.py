@@ -79,6 +79,8 @@ def after_snapshot(crashes: Crashes, info: ProcessInfo, host: str) -> Crashes:
     """
     if info.exit is None or not (info.state in PRESENT_STATES or info.again):
         return NO_CRASHES
+    if (info.name, info.exit.code) == _AGENT_CANNOT_START:
+        return NO_CRASHES
     if info.state is ProcessState.EXITED:
         has_crashed = not info.expected
     else:

@@ -22,6 +22,7 @@ from supvisors.domain.runs import (
 
 #: The causes that the master or Supervisor may give for the start that completes a reversal.
 _RESUMPTIONS = (CauseCode.UPDATE, CauseCode.RECOVERY, CauseCode.AUTOMATIC)
+_FAILED_STATES = (ProcessStates.EXITED, ProcessStates.FATAL)
 
 
 class Causes:
@@ -32,9 +33,9 @@ class Causes:
 
     Attributes:
         cause: `BY_NOTHING` before the first start or stop.
-        restarts: the number of automatic restarts since the last start of any other kind.
+        restarts: the number of automatic restarts and retries since the last other start.
         is_counted_restart: the next start counts as an automatic restart, because it follows a
-            failed health check or is an `autorestart` that was left to the master.
+            failed health check, or is a retry or an `autorestart` that the master performs.
         is_automatic: True while Supervisor's `transition` runs, which performs `autostart`,
             `autorestart` and retries.
         is_reverted: a reversal has loaded its definition, and it has yet to start again.
@@ -70,12 +71,15 @@ class Causes:
         """Record why the process is starting. `state` is its previous `ProcessStates` value."""
         if not self.is_automatic:
             self.cause = self._requested_cause or self._command_cause()
-            self.restarts = self.restarts + 1 if self.is_counted_restart else 0
+            is_recovery = self.cause.code is CauseCode.RECOVERY and state in _FAILED_STATES
+            self.restarts = self.restarts + 1 if self.is_counted_restart or is_recovery else 0
             self.is_counted_restart = False
         elif state == ProcessStates.EXITED:
             self.cause = BY_AUTORESTART
             self.restarts += 1
-        elif state != ProcessStates.BACKOFF:  # a retry belongs to the same start
+        elif state == ProcessStates.BACKOFF:  # a retry keeps the cause of its start
+            self.restarts += 1
+        else:
             self.cause = BY_AUTOSTART
             self.restarts = 0
 

@@ -423,8 +423,8 @@ class RunControl:
 
     def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
         self.detect_shutdown()
-        is_due = self.tracker.awaits_restart(hooks.namespec)
-        hooks.causes.is_counted_restart = is_due and command is not None
+        is_retry = command is not None and self.tracker.is_retry(hooks.namespec, command)
+        hooks.causes.is_counted_restart = is_retry
         if command is not None:
             # The master has not received this definition yet, or runs an earlier version.
             is_sequenced = self.tracker.instruction(hooks.namespec).is_sequenced

@@ -317,6 +317,20 @@ class RunTracker:
         is_local = program.exit_phase is not None or program.is_health_restarting
         return is_local or self._deferred_run(program) is not None
 
+    def is_retry(self, namespec: str, command: RunCommand) -> bool:
+        """Return whether a start by the master only replaces a run that has failed on this host."""
+        if self.awaits_restart(namespec):
+            return True
+
+        run = self.run(namespec)
+        if (
+            run is None
+            or run.incarnation != self.incarnation
+            or command.generation > run.generation
+        ):
+            return False
+        return run.phase in (Phase.CRASHED, Phase.START_FAILED)
+
     def _deferred_run(self, program: Program) -> Run | None:
         """Return the run whose restart or retry was left to the master, unless that is obsolete."""
         run = program.run
