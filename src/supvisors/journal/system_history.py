@@ -147,7 +147,7 @@ class SystemHistory:
         self._entries = BoundedHistory(found)
         #: How often each step of a plan has recurred, and when it last did.
         self._repeats: dict[tuple[str, str], tuple[int, int]] = {}
-        #: When each application that is Down was first seen in that status.
+        #: When each application that has an outage was first seen as Down.
         self._down_since_ms: dict[str, int] = {}
 
     def attach(self, journal: Journal) -> None:
@@ -203,7 +203,10 @@ class SystemHistory:
         if not health:
             return
         before = self._down_since_ms
-        down = (name for name, level in health.items() if level == HealthLevel.DOWN)
+        down = [name for name, level in health.items() if level == HealthLevel.DOWN]
+
+        # An operator has started the service again, and it has yet to pass its readiness check.
+        down += [name for name in before if health.get(name) == HealthLevel.PROGRESSING]
         self._down_since_ms = {name: before.get(name, now_ms) for name in down}
         for name, since_ms in before.items():
             if name in health and name not in self._down_since_ms:

@@ -224,6 +224,13 @@ def test_outage_ends_only_when_another_status_is_observed() -> None:
     assert [(e.who, e.first_ms, e.t_ms) for e in history.since(0)] == [("shop", 1000, 4000)]
 
 
+def test_outage_lasts_until_the_started_service_is_ready() -> None:
+    history = SystemHistory(None)
+    for second, level in enumerate(["Progressing", "Down", "Progressing", "Healthy"]):
+        history.add_outages(1000 * second, {"shop": level})
+    assert [(each.first_ms, each.t_ms) for each in history.since(0)] == [(1000, 3000)]
+
+
 def test_outages_of_a_crash_loop_do_not_fill_the_history() -> None:
     history = SystemHistory(None)
     for second, level in enumerate(["Down", "Degraded"] * 100):
