@@ -9,7 +9,9 @@ import pytest
 
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.orchestration.permits import HostPermits
-from supvisors.domain.model import Topology
+from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.outputs import Output, Publish
+from supvisors.domain.model import ProcessStatus, Topology
 from tests.support.checker.history import Ending, Run
 from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.runs import run_world
@@ -156,6 +158,27 @@ def test_program_returns_to_its_host_after_the_reboot_of_a_switch(
     names = NAMES[: 3 if topology is MESH else 4]
     faults = (Fault(12.0, "cut off", (name,), 25.0 + late_s * (name == host)) for name in names)
     assert endings(cluster(topology, host, *faults)) == [(host, Ending.FENCED), (host, None)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["cut off", "kill agent"])
+def test_program_is_not_listed_on_two_hosts_when_its_old_host_returns(
+    kind: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    listed: set[tuple[str, ...]] = set()
+    emit = Outbox.emit
+
+    def record(outbox: Outbox, output: Output) -> None:
+        if isinstance(output, Publish) and isinstance(status := output.body, ProcessStatus):
+            listed.update([status.addresses] if status.process_name == "db" else [])
+        emit(outbox, output)
+
+    monkeypatch.setattr(Outbox, "emit", record)
+    world = cluster(MESH, "gamma", Fault(20.0, kind, ("gamma",), 25.0))
+    act = world.hosts["gamma"].when_awake
+    world.scheduler.schedule(21.0, lambda: act(lambda each: each.crash(("shop", "db"))))
+    assert endings(world)[-1] == ("beta", None)
+    assert listed - {()} == {("gamma",), ("beta",)}
 
 
 def stopped_without_agent(topology: Topology, host: str, kind: str, *, is_restart: bool) -> World:

@@ -127,9 +127,8 @@ class ProcessChangeHandler:
 
     def change(self, address: Address, change: ProcessChanged) -> None:
         """Apply and publish one state change of a process."""
-        process, before = self._processes.change(address, change)
+        process, before, info = self._processes.change(address, change)
         self._note_change(address, change, before)
-        info = process.infos[address]
         cause = info.cause(process.rule)
         if address is self._local and cause.code is CauseCode.CRASH:
             self._note_failure(process, change)

@@ -245,20 +245,37 @@ class ProcessTable:
 
     def change(
         self, address: Address, change: ProcessChanged
-    ) -> tuple[Process, ProcessInfo | None]:
+    ) -> tuple[Process, ProcessInfo | None, ProcessInfo]:
         """Apply a state change on an address.
 
         Returns:
-            the process, and its previous info on that address, or None if it had none.
+            the process, its previous info on that address or None, and the info after the change.
         """
         process = self._find_or_create(change.group, change.name)
         before = process.infos.get(address)
         info = info_after(change, before)
-        self._put(address, process, info)
+        self._put_unless_replaced(address, process, info)
         source = self._addresses.get(crash_loop.continued_host(before, info, address.name))
         crashes = self.crashes.pop((process, source), NO_CRASHES) if source else NO_CRASHES
         self._set_crashes(address, process, crash_loop.after_change(crashes, info, address.name))
-        return process, before
+        return process, before, info
+
+    def _put_unless_replaced(self, address: Address, process: Process, info: ProcessInfo) -> None:
+        """Store a state, but do not show a copy as alive again that has ended before its failover.
+
+        A host that returns sends the changes that the cluster has missed, such as the STOPPING of a
+        program that it fenced minutes ago. So does a supervisord that resumes after a stall.
+        """
+        presumed = process.forced.get(address)
+        self._put(address, process, info)
+        if presumed is None or not process.is_alive_at(address) or not process.rule.single:
+            return
+
+        # Without self-fencing, the two copies may really have run at the same time.
+        report = self.reports.of_host(address.name).get(process.namespec)
+        run = report.run if report is not None else None
+        if run is not None and (run.self_fence_s or not run.is_alive) and len(process.alive) > 1:
+            self.presume_ended(address, process, presumed)
 
     def replace(
         self, address: Address, infos: Iterable[ProcessInfo], group: str | None = None
@@ -274,7 +291,11 @@ class ProcessTable:
         for info in map(_normalised, infos):
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
-                self._put(address, process, info)
+                # A snapshot is current, so a second copy that is not being stopped is a conflict.
+                if info.state is ProcessState.STOPPING:
+                    self._put_unless_replaced(address, process, info)
+                else:
+                    self._put(address, process, info)
                 crashes = self.crashes.get((process, address), NO_CRASHES)
                 crashes = crash_loop.after_snapshot(crashes, info, address.name)
                 self._set_crashes(address, process, crashes)
