@@ -507,12 +507,10 @@ class Agent:
 
         machine = self._machine.describe(settings)
         warnings = self._host_warnings()
-        stall, ended = self._watch.poll()
+        stall = self._watch.poll()
         # The core sets its wall clock from this, so the time spent above must not make it lag.
         wall_ms = time.time_ns() // 1_000_000
-        self.handle(
-            LocalTick(settings.local.name, wall_ms, wall_ms, warnings, machine, stall, ended)
-        )
+        self.handle(LocalTick(settings.local.name, wall_ms, wall_ms, warnings, machine, *stall))
         self._loop.call_later(settings.tick_period_s, self._tick)
 
     def _send_heartbeat(self) -> None:

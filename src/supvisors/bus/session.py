@@ -256,6 +256,7 @@ class BusSession:
             peers=None,
             away=(),
             ended=(),
+            crashed_pids=(),
             absences=(),
             absences_sum=0,
             roster=None,

@@ -371,7 +371,7 @@ class Core:
 
     def _handle_if_unchanged(self, received: HeartbeatReceived) -> bool:
         peer = self._addresses.peer(received.address)
-        if peer is None or received.heartbeat.ended:
+        if peer is None or received.heartbeat.ended or received.heartbeat.crashed_pids:
             return False
         return self._membership.handle_if_unchanged(peer, received)
 
@@ -693,6 +693,7 @@ class Core:
         self._coordinator.own_name.tick(tick.machine)
         self._tap.heartbeat(tick)
         self._streams.apply_ended((*self._tap.ended, *self._coordinator.probes.ended_runs()))
+        self._streams.apply_crashes(self._addresses.local, tick.crashed_pids)
         (self._member or self._streams).tick()
 
     def _handle_local_input(
@@ -806,7 +807,9 @@ class Core:
             case HeartbeatReceived():
                 self._membership.heartbeat(peer, input_)
                 self._streams.fetch(peer)
-                self._streams.apply_ended(input_.heartbeat.ended if peer.is_followed else ())
+                if peer.is_followed:
+                    self._streams.apply_ended(input_.heartbeat.ended)
+                    self._streams.apply_crashes(peer, input_.heartbeat.crashed_pids)
             case SnapshotReceived() if self._member is not None:
                 self._member.handle_response(input_)
             case TableMessageReceived() | NameMessageReceived():

@@ -11,7 +11,12 @@ from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import stops_of
 from supvisors.core.explain.deployments import deployment_warnings
-from supvisors.core.explain.diagnosis import diagnose, stalled_supervisords, why_no_master
+from supvisors.core.explain.diagnosis import (
+    diagnose,
+    invalid_applications,
+    stalled_supervisords,
+    why_no_master,
+)
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.explain.pauses import pause_warnings
 from supvisors.core.findings import Finding
@@ -177,6 +182,7 @@ class SelfReport:
             is_rejected=bool(self._roster.rejected_by),
             stall=self._local.stall,
             ended=(*self._tap.ended, *self._coordinator.probes.ended_runs())[:ENDED_RUNS_MAX],
+            crashed_pids=self._tap.crashed_pids,
         )
 
     def _update_peer_sets(self, leads: bool) -> None:
@@ -435,6 +441,8 @@ class SelfReport:
         # A member does not have the assignments.
         if not self._directors.is_member:
             findings += diagnosis.findings(intents, down_hosts)
+            directors = self._addresses.of(self._addresses.others & self._membership.directors)
+            findings += invalid_applications(self._tap.warnings, directors)
             findings += self._orchestrator.views.standbys.findings(self._absences.is_absent)
         return findings
 

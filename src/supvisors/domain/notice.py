@@ -9,6 +9,8 @@ from typing import Final
 
 #: The code of the only warning about a host itself that affects the health status.
 HTTP_NOT_ANSWERING: Final = "http_not_answering"
+#: The code of the warning about an application that is not started. Its `item` is the name.
+RULE_OPTIONS_INVALID: Final = "rule_options_invalid"
 #: The code of the warning by which hooks and displays recognise a paused application.
 APPLICATION_PAUSED: Final = "application_paused"
 

@@ -173,6 +173,9 @@ class ProcessCause(NamedTuple):
 
 BY_NOTHING: Final = ProcessCause()
 BY_AUTOSTART: Final = ProcessCause(CauseCode.AUTOMATIC, "Supervisor started it automatically")
+BY_CRASH_IN_STALL: Final = ProcessCause(
+    CauseCode.CRASH, "it exited while its supervisord did not respond"
+)
 BY_AUTORESTART: Final = ProcessCause(CauseCode.RECOVERY, "Supervisor restarted it after it exited")
 BY_SHUTDOWN: Final = ProcessCause(CauseCode.SHUTDOWN, "Supervisor was shut down")
 BY_RELOAD: Final = ProcessCause(CauseCode.UPDATE, "Supervisor was reloaded")

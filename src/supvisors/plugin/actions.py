@@ -41,6 +41,7 @@ from supvisors.plugin.control.process_hooks import CHANNELS, ProcessHooks, hooks
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.logs.log_reading import LogPiece
 from supvisors.plugin.update.group_update import GroupUpdate
+from supvisors.supervision.pid_table import start_time
 from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
 if TYPE_CHECKING:
@@ -160,6 +161,13 @@ class SupervisorActions:
         was_active = self._tracker.stop_by_command(
             hooks.namespec, command, is_by_operator=cause.code is CauseCode.OPERATOR
         )
+
+        # The process has crashed during a stall, and the agent only prevents its `autorestart`.
+        # Supervisor reports the exit as it would have without the stall.
+        is_shown_running = hooks.process.state == ProcessStates.RUNNING
+        if cause.code is CauseCode.CRASH and is_shown_running and not start_time(hooks.process.pid):
+            return
+
         with hooks.causes.attributed_to(cause):
             if was_active and hooks.process.state == ProcessStates.EXITED:
                 # Supervisor cannot stop a process that is waiting for `autorestart`.

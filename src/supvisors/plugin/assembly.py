@@ -185,8 +185,8 @@ class Assembly:
     def _hook_fork_and_reap(self) -> None:
         """Apply the stops that the agent has left during a stall, wherever supervisord resumes.
 
-        The exit of such a run is not a crash, and its spawn must fail. An earlier check would not
-        do, because Supervisor opens the log files just before it forks.
+        An exit that the agent has caused is no crash, and the spawn of such a run must fail. An
+        earlier check would not do, because Supervisor opens the log files just before it forks.
         """
         options = self._supervisord.options
         fork = options.fork

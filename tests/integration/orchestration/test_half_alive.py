@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import signal
 from pathlib import Path
+from typing import Any
 
+from supvisors.domain.model import ProcessState
 from tests.integration.orchestration.scenario import Program, Scenario
 
 WEB = "shop:web"
@@ -65,6 +67,42 @@ def test_resumed_supervisord_reports_no_crash_or_conflict_for_a_moved_service(
     )
     assert "stopped: web" in scenario.supervisor("gamma").readLog(0, 0)
     assert "CONCILIATION" not in scenario.hosts.supvisors_states("alpha")
+
+
+def test_stall_raises_alarms_and_its_crashes_are_published_as_crashes(scenario: Scenario) -> None:
+    scenario.start(
+        Program(WEB, "gamma,beta", autorestart=True),
+        Program(MAILER, "gamma", autorestart=True, failure_strategy="CONTINUE"),
+        Program(CACHE, "gamma"),
+    )
+    assert {scenario.wait_running(name) for name in (WEB, MAILER, CACHE)} == {"gamma"}
+
+    def received(header: str, **wanted: str) -> list[dict[str, Any]]:
+        messages = list(scenario.hosts.received["alpha"].messages)
+        return [
+            body for name, body in messages if name == header and wanted.items() <= body.items()
+        ]
+
+    def alarm(application: str) -> list[str]:
+        return [each["statename"] for each in received("alarm", application_name=application)][-1:]
+
+    scenario.hosts.signal_supervisord("gamma", signal.SIGSTOP)
+    try:
+        scenario.crash(WEB)
+        scenario.crash(MAILER)
+        scenario.wait(lambda: scenario.running_on(WEB) == ["beta"], "web moves")
+        scenario.wait(lambda: alarm("store") == ["DEGRADED"], "an alarm for the live program")
+        scenario.wait_shown(MAILER, "FATAL", "alpha", "beta")
+        scenario.wait(lambda: alarm("mail") == ["DOWN"], "an alarm for the dead program")
+    finally:
+        scenario.hosts.signal_supervisord("gamma", signal.SIGCONT)
+
+    assert scenario.wait_running(MAILER) == "gamma", "it keeps its autorestart"
+    scenario.wait(lambda: alarm("store") == alarm("mail") == ["HEALTHY"], "the alarms end")
+    last = received("event", name="web", address="gamma")[-1]
+    assert (last["state"], last["expected"]) == (ProcessState.EXITED, False)
+    assert all(len(each["addresses"]) < 2 for each in received("process", process_name="web"))
+    assert [scenario.starts(name) for name in (WEB, MAILER, CACHE)] == [2, 2, 1]
 
 
 def test_starts_and_stops_complete_on_a_member_with_a_frozen_supervisord(

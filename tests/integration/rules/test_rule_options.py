@@ -59,6 +59,9 @@ def test_only_cluster_update_changes_adopted_rules(hosts: LiveCluster, tmp_path:
     wait_for(lambda: starts(tmp_path, "mail"), hosts.logs)
     invalid = wait_for(lambda: hosts.warnings_with("alpha", "rule_options_invalid"), hosts.logs)
     assert_mentions(invalid[0], "bad is not started", "supervisord.conf:", "'x'")
+    wait_for(
+        lambda: all(hosts.status(n)["application_health"]["bad"] == "Down" for n in hosts.names)
+    )
     assert "web" in str(hosts.warnings_with("alpha", "rule_options_not_applied"))
     assert_mentions(update(hosts, 1), "alpha:", "supervisord.conf:", "'x'", "loading = 25")
 
@@ -259,3 +262,20 @@ def test_new_checks_of_a_fastcgi_group_restart_nothing(hosts: LiveCluster, tmp_p
     write(hosts, program("web") + php("liveness = tcp=1 period=1 within=1 failures=1"), "alpha")
     assert_mentions(update(hosts, 1), "changed: php", "php:php fails a new check", "reverted")
     assert starts(tmp_path, "php") == ["alpha"]
+
+
+def test_check_with_a_variable_runs_only_where_it_is_written(tmp_path: Path) -> None:
+    checked = program("web", "instances = each\nreadiness = log=%(ENV_WORD)s within=1")
+    with managed(tmp_path, "<root/>", f"{QUICK}\ndirectors = alpha, beta", checked) as hosts:
+        write(hosts, program("web").replace("failover = spread", "autostart = false"), "gamma")
+        for name in ("alpha", "beta"):
+            hosts.by_name[name].environment["WORD"] = "hunter2"
+        hosts.start()
+
+        def health() -> list[str]:
+            return [each["statename"] for each in hosts.status("alpha")["health"]]
+
+        wait_for(lambda: health() == ["LATE", "LATE", "READY"], hosts.logs)
+        (warning,) = wait_for(lambda: hosts.warnings_with("alpha", "check_cannot_run"), hosts.logs)
+        assert_mentions(warning, "gamma", "environment")
+        assert "hunter2" not in str([hosts.status("alpha"), rule(hosts)])

@@ -258,7 +258,9 @@ class PublishedCheck:
         partners = (n for n in ended if n.startswith(f"{key[0]}:") and rule.apart)
         is_freed = any(rules.process(*name.split(":")).apart == rule.apart for name in partners)
         if rules.application(key[0]).is_colocated:  # a slow stop has delayed its move
-            slow = (run for run in self._history.slow_stops(since_s) if since_s <= run.end_s < NEVER)
+            slow = (
+                run for run in self._history.slow_stops(since_s) if since_s <= run.end_s < NEVER
+            )
             is_freed |= any(application_of(run.program) == key[0] for run in slow)
         if rule.requires or (rule.expected_loading and has_room) or is_freed:
             return True

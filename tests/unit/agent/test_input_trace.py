@@ -94,6 +94,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "machine": None,
                 "stall": "",
                 "ended": [],
+                "crashed_pids": [],
             },
         ),
         (

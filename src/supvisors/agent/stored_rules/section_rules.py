@@ -20,7 +20,7 @@ from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.serving.command_runner import Reply
 from supvisors.agent.supervisord.tap_frames import WarningsFrame
 from supvisors.config import ConfigProblem
-from supvisors.domain.notice import Notice, as_hint
+from supvisors.domain.notice import RULE_OPTIONS_INVALID, Notice, as_hint
 from supvisors.domain.sections import GroupSections, Section, shared_values, written_values
 from supvisors.rules.ignored_options import (
     ignored_options,
@@ -244,7 +244,7 @@ class SectionWatch:
             if error:
                 title = f"{name} is not started: {error.removesuffix('.')}"
                 hint = "correct the file, and run 'supvisors cluster update'"
-                yield Notice("rule_options_invalid", title, hint, name)
+                yield Notice(RULE_OPTIONS_INVALID, title, hint, name)
                 continue
 
             # A member does not know the processes of other hosts.

@@ -22,10 +22,12 @@ from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
 from supvisors.agent.supervisord.tap_link import TapLink
 from supvisors.core import Core
 from supvisors.core.protocol.inputs import ProcessChanged
+from supvisors.core.protocol.limits import CRASHED_PIDS_MAX
 from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessInfo
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
+    BY_CRASH_IN_STALL,
     BY_NOTHING,
     ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
@@ -138,22 +140,24 @@ class SupervisordWatch:
         else:
             self._groups.pop(name, None)
 
-    def poll(self) -> tuple[str, tuple[ProgramReport, ...]]:
-        """Check the processes, and return the `stall` and `ended` of a `LocalTick`."""
+    def poll(self) -> tuple[str, tuple[ProgramReport, ...], tuple[int, ...]]:
+        """Check the processes, and return `stall`, `ended` and `crashed_pids` for a `LocalTick`."""
         if not self._link.is_stalled:
             self._endings.clear()  # supervisord completes the stops
             self._ended.clear()
             self._permit_age_s = 0.0
-            return "", ()
+            return "", (), ()
         self._permit_age_s = max(self._permit_age_s, fence_guard.now_s() - self._renewed_s)
         stat = None
+        crashed_pids: tuple[int, ...] = ()
         with suppress(OSError, ValueError, PidTableReplacedError):  # then no end is certain
             if stat := read_stat(self._hello.supervisord_pid):  # `hidepid` can hide live processes
                 self._check_processes()
+                crashed_pids = self._crashed_pids()
         self._scan.cache_clear()
         self._ended.rotate(ENDED_RUNS_MAX)  # a longer list takes several heartbeats
         cause = _CAUSES.get(stat.state if stat else "", "the cause is unknown")
-        return cause, tuple(islice(self._ended, ENDED_RUNS_MAX))
+        return cause, tuple(islice(self._ended, ENDED_RUNS_MAX)), crashed_pids
 
     async def do(self, action: str, **arguments: Any) -> DoneFrame:
         """Perform an action; see `TapLink.do`."""
@@ -236,6 +240,8 @@ class SupervisordWatch:
             name = info.namespec
             entry = entries.get(name)
             run = self._core.local_run(name)
+            if info.pid:
+                self._groups[name] = info.pid
 
             # The program may have a process that the PID table lacks, so no end is certain.
             stat = read_stat(info.pid)
@@ -253,6 +259,18 @@ class SupervisordWatch:
             elif entry is None and name in services:
                 # A service has exited, and supervisord cannot report that or restart it.
                 self._handle_exit(info, run, services[name])
+
+    def _crashed_pids(self) -> tuple[int, ...]:
+        """Return the children of supervisord that have failed, unless their runs are ending."""
+        supervisord_pid = self._hello.supervisord_pid
+        ending = {self._groups.get(name) for name in self._endings}
+        crashed = [
+            child.pid
+            for child in self._scan().family(supervisord_pid)
+            if child.parent == supervisord_pid and child.state == "Z" and child.wait_status
+            if child.pid not in ending
+        ]
+        return tuple(sorted(crashed)[:CRASHED_PIDS_MAX])
 
     def _has_new_child(self, tree: ProcessTree, listed_pids: Collection[int]) -> bool:
         """Return whether supervisord may have stalled between a fork and its PID table's update."""
@@ -273,7 +291,7 @@ class SupervisordWatch:
         is_fenced = 0 < run.self_fence_s <= self._permit_age_s
         may_have_completed = info.pid and not status and not instruction.keeps_running
         if is_fenced or (instruction.is_service and not may_have_completed):
-            why = "it exited while its supervisord did not respond"
+            why = BY_CRASH_IN_STALL.text
             run = replace(run, phase=Phase.FENCED if is_fenced else Phase.CRASHED, error=why)
             code = CauseCode.SELF_FENCE if is_fenced else CauseCode.CRASH
             self._end(info.namespec, run, ProcessCause(code, why))

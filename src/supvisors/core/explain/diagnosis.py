@@ -16,7 +16,7 @@ from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.protocol.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.model import AddressState, HealthLevel
-from supvisors.domain.notice import Notice
+from supvisors.domain.notice import RULE_OPTIONS_INVALID, Notice
 
 #: How long the warning about a dropped message is shown.
 RECENT_S: Final = 60.0
@@ -95,6 +95,27 @@ def stalled_supervisords(hosts: Iterable[Address]) -> Iterator[Finding]:
             title = f"The supervisord on {host.name} does not respond"
             subject = f"host:{host.name}"
             yield Finding(warning, cause, subject, title, host.stall, HealthLevel.DEGRADED)
+
+
+def invalid_applications(own: Iterable[Notice], peers: Iterable[Address]) -> Iterator[Finding]:
+    """Yield a finding for each application that an invalid option keeps from starting.
+
+    Such an application has no rules, so only the warning of a host shows that it should run.
+    """
+    warnings = list(own)
+    for peer in peers:
+        if peer.state is AddressState.RUNNING and peer.heartbeat is not None:
+            warnings += peer.heartbeat.warnings
+
+    for name in sorted({each.item for each in warnings if each.code == RULE_OPTIONS_INVALID}):
+        yield Finding(
+            None,
+            subject=f"process:{name}:*",
+            title=f"{name} is not started",
+            reason="its options are invalid",
+            impact=HealthLevel.DEGRADED,
+            is_down=True,
+        )
 
 
 def _no_master(coordinator: Coordinator) -> Finding:

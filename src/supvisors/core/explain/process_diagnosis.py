@@ -51,7 +51,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice, with_details
 from supvisors.domain.patterns import OWN_GROUPS
-from supvisors.domain.runs import Phase, ProgramKind
+from supvisors.domain.runs import BY_CRASH_IN_STALL, Phase, ProgramKind
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
@@ -161,6 +161,9 @@ class ProcessDiagnosis:
             yield finding._replace(impact=HealthLevel.DOWN) if is_down else finding
         yield from (recovering[subject] for subject in sorted(recovering.keys() - explained))
         yield from self._unreachable()
+
+        down = {each.subject for each in found if each.is_down}
+        yield from (self._with_impact(e, serving) for e in self._stalled() if e.subject not in down)
         yield from self._splits()
 
     def _recovering(self) -> Iterator[Finding]:
@@ -347,6 +350,36 @@ class ProcessDiagnosis:
                     cause = ProblemCause.PROCESS_FAILED
                     found = _about(process, cause, "is unreachable", None, reason, host)
                     yield found._replace(lost_with=host, may_still_run=True)
+
+    def _stalled(self) -> Iterator[Finding]:
+        """Yield a finding for each copy whose supervisord does not respond.
+
+        Nothing restarts it there, and it blocks as soon as the pipe for its output is full.
+        """
+        for address in self._addresses:
+            if address.stall and address.state is AddressState.RUNNING:
+                for process in self._processes.known_to(address):
+                    if process.group not in OWN_GROUPS:
+                        yield from self._in_stall(process, address)
+
+    def _in_stall(self, process: Process, address: Address) -> Iterator[Finding]:
+        host = address.name
+        cause = ProblemCause.PROCESS_FAILED
+        if process.is_alive_at(address):
+            reason = f"it is not supervised, because the supervisord on {host} does not respond"
+            found = _about(process, cause, "is not supervised", None, reason, host)
+            yield found._replace(lost_with=host, may_still_run=True)
+            return
+
+        # It has crashed, and its run lasts until supervisord resumes.
+        report = self._processes.reports.of_host(host).get(process.namespec)
+        if report is not None and report.run is not None and report.run.is_alive:
+            found = _about(process, cause, "is down", None, BY_CRASH_IN_STALL.text, host)
+            if not process.present:
+                applications = self._publisher.applications()
+                own = next((e for e in applications if e.application_name == process.group), None)
+                found = found._replace(impact=self._impact(process, own), is_down=True)
+            yield found._replace(lost_with=host)
 
     def _splits(self) -> Iterator[Finding]:
         """Yield a finding for each application that should run on one host and does not."""

@@ -40,6 +40,7 @@ class LocalTap:
         is_orphaned: supervisord has died, and this agent monitors the programs that still run.
         warnings: this host's warnings from the last tick.
         ended: the ended runs from the last tick, each with the name of this host.
+        crashed_pids: those of the last tick.
         recent: the latest process state changes.
     """
 
@@ -57,6 +58,7 @@ class LocalTap:
         self.is_orphaned = False
         self.warnings: tuple[Notice, ...] = ()
         self.ended: list[tuple[str, ProgramReport]] = []
+        self.crashed_pids: tuple[int, ...] = ()
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
     def heartbeat(self, tick: LocalTick) -> None:
@@ -65,6 +67,7 @@ class LocalTap:
         self.warnings = tick.warnings
         self._local.stall = tick.stall
         self.ended = [(tick.address, report) for report in tick.ended]
+        self.crashed_pids = tick.crashed_pids
         if not self.is_orphaned:
             self._membership.step(self._local, AddressTrigger.HEARTBEAT)
             if self._local.stream.boot is not None:

@@ -12,7 +12,7 @@ from typing import assert_never
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, stops_of
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.ingest.ended_runs import apply_ended_runs
+from supvisors.core.ingest.ended_runs import apply_crashes, apply_ended_runs
 from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.protocol.inputs import (
@@ -54,6 +54,7 @@ class PeerStreams:
     ) -> None:
         self._membership = coordinator.membership
         self.apply_ended = partial(apply_ended_runs, shared)
+        self.apply_crashes = partial(apply_crashes, shared)
         self._changes = changes
         self._processes = shared.processes
         self._reports = shared.reports

@@ -92,6 +92,7 @@ class LocalTick:
         machine: the local supervisord, and where it runs now.
         stall: why supervisord does not respond, or '' if it does.
         ended: runs that have ended during that stall.
+        crashed_pids: other processes that have crashed during it, and wait for `autorestart`.
     """
 
     address: str
@@ -101,6 +102,7 @@ class LocalTick:
     machine: Machine | None = None
     stall: str = ""
     ended: tuple[ProgramReport, ...] = ()
+    crashed_pids: tuple[int, ...] = ()
 
 
 @immutable

@@ -21,6 +21,7 @@ NAME_LENGTH_MAX: Final = 1_000
 #: The length limit of a text about a process. Agents truncate Supervisor's texts to a quarter of
 #: it.
 PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
+CRASHED_PIDS_MAX: Final = 1_000
 
 #: A counter or a timestamp.
 Count = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
@@ -31,6 +32,7 @@ PermitSeconds = Annotated[int, Meta(ge=0, le=SELF_FENCE_MAX_S)]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_LENGTH_MAX)]
 NameOrEmpty = Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
 Text = Annotated[str, Meta(max_length=PEER_TEXT_LENGTH_MAX)]
+CrashedPids = Annotated[tuple[Count, ...], Meta(max_length=CRASHED_PIDS_MAX)]
 _Label = Annotated[str, Meta(min_length=1, max_length=LABEL_LENGTH_MAX)]
 Labels = Annotated[tuple[_Label, ...], Meta(max_length=LABELS_MAX)]
 #: A set of addresses as `core/state/address_set.py` encodes it, for up to 100,000 hosts.

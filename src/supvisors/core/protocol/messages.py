@@ -8,6 +8,7 @@ from typing import Final, Literal
 
 from supvisors.core.protocol.limits import (
     Count,
+    CrashedPids,
     EncodedHosts,
     Labels,
     Name,
@@ -265,6 +266,7 @@ class Heartbeat:
         is_rejected: a director that it cannot reach reports that it was removed from the cluster.
         stall: why its supervisord does not respond, or '' if it does.
         ended: runs that have ended, each with its host; see `ingest/ended_runs.py`.
+        crashed_pids: see `LocalTick`.
     """
 
     number: Count
@@ -307,6 +309,7 @@ class Heartbeat:
     is_rejected: bool = False
     stall: str = ""
     ended: tuple[tuple[Name, ProgramReport], ...] = ()
+    crashed_pids: CrashedPids = ()
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""

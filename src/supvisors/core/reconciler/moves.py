@@ -449,7 +449,10 @@ class Moves:
             return False
 
         statuses = {each.slot.namespec: each.own_status for each in self._outcomes}
-        if not missing.rule.has_failover or statuses[missing.namespec].state is not State.UNSCHEDULABLE:
+        if (
+            not missing.rule.has_failover
+            or statuses[missing.namespec].state is not State.UNSCHEDULABLE
+        ):
             return False
 
         # A host that returns with an old release must not attract an application that works.
