@@ -548,7 +548,8 @@ class Agent:
     def _with_own_warnings(self, view: ClusterView) -> ClusterView:
         # A suspended member ignores the directors, so do not warn that they are unreachable.
         relay_warnings = () if self._core.own_name.is_suspended else self._router.warnings()
-        own = (*self._host_warnings(), *self._peers.warnings(view), *self._join_service.warnings())
+        shared = (each.reported_by(view.local) for each in self._host_warnings())
+        own = (*shared, *self._peers.warnings(view), *self._join_service.warnings())
         own = tuple(each.about(f"host:{view.local}") for each in own)
         notices = (*relay_warnings, *view.notices, *own, *self._rules.host_warnings())
         return dataclasses.replace(view, notices=notices, notes=tuple(self._peers.engine.notes()))

@@ -13,6 +13,26 @@ HTTP_NOT_ANSWERING: Final = "http_not_answering"
 RULE_OPTIONS_INVALID: Final = "rule_options_invalid"
 #: The code of the warning by which hooks and displays recognise a paused application.
 APPLICATION_PAUSED: Final = "application_paused"
+#: In the ID of a warning that a host shares with all others, this precedes the name of that host.
+REPORTED_BY: Final = "@"
+
+_PHASES: Final = {
+    "failing": (
+        "process_down process_quit crash_loop keeps_failing check_failed copy_failed copy_missing"
+    ),
+    "job": "job_failed job_overdue",
+    "unavailable": (
+        "host_silent host_shut_down host_fenced host_joining agent_exited agent_down "
+        "supervisord_died supervisord_not_responding programs_abandoned"
+    ),
+    "no_master": (
+        "no_quorum awaiting_hosts election_split election_in_progress master_unreachable "
+        "directors_unreachable directors_without_master no_nats_server lease_not_expired "
+        "lease_not_held"
+    ),
+}
+#: The codes that are phases of one problem of their subject, each with the name of that problem.
+PROBLEM_OF_PHASE: Final = {code: name for name, codes in _PHASES.items() for code in codes.split()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,13 +61,21 @@ class Notice:
         """Return this warning with a subject, unless it already has one."""
         return Notice(self.code, self.title, self.hint, self.item, self.subject or subject)
 
+    def reported_by(self, host: str) -> Notice:
+        """Return a host's own warning with the subject and the item that it has on all hosts."""
+        item = f"{self.item}{REPORTED_BY}{host}"
+        return Notice(self.code, self.title, self.hint, item, self.subject or f"host:{host}")
+
 
 def by_id(notices: Iterable[Notice]) -> dict[str, Notice]:
-    """Give each warning an ID that stays the same while its text changes. The order is kept."""
+    """Give each warning an ID that outlasts changes of its text and phase. The order is kept."""
     seen: Counter[str] = Counter()
     found = {}
     for notice in notices:
-        key = f"{notice.code}:{notice.subject}:{notice.item}"
+        if problem := PROBLEM_OF_PHASE.get(notice.code):
+            key = f"{problem}:{notice.subject}"
+        else:
+            key = f"{notice.code}:{notice.subject}:{notice.item}"
         seen[key] += 1
         found[f"{key}:{seen[key]}"] = notice
     return found

@@ -189,8 +189,9 @@ def _reported_by(peer: Address) -> Iterator[Notice]:
             code, title, hint, item, subject = (
                 text[:WARNING_LENGTH_MAX] for text in astuple(warning)
             )
-            subject = subject or f"host:{peer.name}"
-            yield Notice(code, f"at {peer.name}: {title}", hint, f"{item}@{peer.name}", subject)
+            yield Notice(code, f"at {peer.name}: {title}", hint, item, subject).reported_by(
+                peer.name
+            )
 
 
 def why_no_master(coordinator: Coordinator) -> Notice:
