@@ -165,6 +165,7 @@ class AffectedProcessBody(TypedDict):
 
     namespec: str
     has_moved: bool
+    is_moving: bool
     address: str
     reason: str
 

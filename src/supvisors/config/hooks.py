@@ -36,7 +36,9 @@ HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "warnings": ("RAISED", "CLEARED"),
 }
 #: The variables of a template; a command gets them as `SUPVISORS_…`.
-HOOK_VARIABLES: Final = tuple("id hook on text state application process address ip time".split())
+HOOK_VARIABLES: Final = tuple(
+    "id alert hook on text state application process address ip time".split()
+)
 #: For each filter, the values of `on` to which it applies.
 _SUBJECTS: Final = {
     "expected": {"event", "process"},

@@ -111,8 +111,10 @@ def test_dead_application_fires_the_alert_and_the_hook_but_a_stopped_one_does_no
                 commands.stop_application("shop")
                 until(messages, "alarm", statename="HEALTHY")
             wait_for(lambda: len(receiver.bodies("/h")) >= 2, hosts.logs)
-            texts = [each["text"] for each in receiver.bodies("/h")]
-            assert texts == ["shop is DOWN", "shop is HEALTHY"]
+            down, healthy = receiver.bodies("/h")
+            assert down["text"].startswith("shop is down: shop:shop_main ")
+            assert healthy["text"] == "shop is healthy"
+            assert down["alert"] == healthy["alert"] == "alarm:shop"
 
 
 @pytest.mark.parametrize(

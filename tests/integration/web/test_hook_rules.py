@@ -36,7 +36,9 @@ class Watcher:
     def __init__(self, name: str) -> None:
         self.name = name
         self.cluster = Cluster()
-        self.watch = ClusterWatch(self.cluster, ["address", "process", "health", "warnings"], {})
+        self.watch = ClusterWatch(
+            self.cluster, ["address", "process", "health", "warnings"], {}, {}
+        )
         self.sent: list[Notification] = []
         for each in "abcd":
             self.address(5, each, "RUNNING")
@@ -52,7 +54,7 @@ class Watcher:
         """Send a summary in which the first word of each warning is its ID."""
         details = [WarningBody(id=each.split()[0], code="late", subject="") for each in warnings]
         summary = ClusterSummary(
-            self.name, agent, master, warnings=warnings, warning_details=details
+            self.name, agent, master, bool(master), warnings=warnings, warning_details=details
         )
         self.sent += self.watch.handle_summary(now * 1000, summary)
 
@@ -109,7 +111,7 @@ def test_a_warning_is_not_repeated_when_its_text_changes_or_it_briefly_clears() 
     assert watcher.texts == [
         "web-1 is 3 s late",
         "web-2 is 4 s late",
-        "resolved: web-1 lags by 4 s",
+        "resolved: web-1 is 3 s late",
     ]
 
 
@@ -158,7 +160,7 @@ def test_a_restarted_server_notifies_about_changes_only_if_it_was_the_notifier(
 ) -> None:
     restarted = Watcher("a")
     restarted.watch = ClusterWatch(
-        restarted.cluster, ["address"], restarted.watch.known, was_notifier=was_notifier
+        restarted.cluster, ["address"], restarted.watch.known, {}, was_notifier=was_notifier
     )
     restarted.address(20, "d", "SILENT")
     restarted.summary(60, "b")
@@ -170,7 +172,9 @@ def settings(**options: str) -> HookSettings:
     return parse_hook("supvisors_hook:h", {"command": "true", **options}, {}, lambda _: ("", None))
 
 
-def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, int, int]]:
+def tried(
+    hook: HookSettings, count: int, fails: str = "", alerts: str = ""
+) -> list[tuple[str, int, int]]:
     """Return (text, count, dropped) for each delivery attempt until the queue is empty."""
     tries: list[tuple[str, int, int]] = []
 
@@ -184,13 +188,19 @@ def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, in
 
     queue = HookQueue(hook, HookBacklog(), deliver, lambda: None, Log())
     for number in range(count):
-        queue.add(Notification(str(number), 0, Subject("event"), str(number)))
+        alert = alerts[number : number + 1]
+        queue.add(Notification(str(number), 0, Subject("event"), str(number), alert=alert))
     asyncio.run(race(queue.run(), until_empty()))
     return tries
 
 
 def test_notifications_above_the_rate_limit_are_merged_into_one_summary() -> None:
     assert [count for _, count, _ in tried(settings(rate="2/s"), 30)] == [1, 1, 28]
+
+
+def test_the_rate_limit_keeps_the_latest_message_of_each_alert() -> None:
+    *_, summary, last_of_a = tried(settings(rate="2/s"), 6, alerts="aaaa")
+    assert (summary[1], last_of_a[0]) == (3, "3")
 
 
 def test_dropped_notifications_are_counted_in_the_next_message() -> None:

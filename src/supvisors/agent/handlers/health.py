@@ -62,6 +62,7 @@ def _problem_body(problem: Problem) -> ClusterProblemBody:
             {
                 "namespec": p.namespec,
                 "has_moved": p.has_moved,
+                "is_moving": p.is_moving,
                 "address": p.address,
                 "reason": p.reason,
             }

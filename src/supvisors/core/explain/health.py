@@ -60,6 +60,7 @@ class AffectedProcess(NamedTuple):
     has_moved: bool
     address: str
     reason: str
+    is_moving: bool
 
 
 class Problem(NamedTuple):
@@ -322,7 +323,9 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         _title(first, affected),
         _sentence(first.reason),
         tuple(
-            AffectedProcess(each.namespec, each.has_moved, each.address, each.reason)
+            AffectedProcess(
+                each.namespec, each.has_moved, each.address, each.reason, each.is_moving
+            )
             for each in affected[:PROCESSES_MAX]
         ),
         max(0, len(affected) - PROCESSES_MAX),

@@ -4,30 +4,29 @@ Every HTTP server detects each change, but only the notifier sends it. The notif
 If there is no master, alerts matter most, so the first RUNNING host takes over. A new notifier also
 sends the changes that its predecessor may have missed. The incomplete state of a starting agent is
 not reported. Neither are the changes of a paused application; after its pause, the hooks receive
-only what differs from before.
+only what differs from before. Alarms and warnings have an end, so `alerts.py` keeps track of them.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
-from supvisors.api.results import WarningBody
 from supvisors.config.hooks import HOOK_STATES
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,
-    AlarmState,
     AlarmStatus,
     ApplicationStatus,
     Body,
     HealthStatus,
     ProcessStatus,
 )
-from supvisors.domain.notice import APPLICATION_PAUSED
-from supvisors.web.feed.messages import Subject, subject_of
+from supvisors.web.feed.messages import subject_of
+from supvisors.web.hooks.alerts import Alert, AlertWatch
+from supvisors.web.hooks.conditions import paused_applications
 from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
 from supvisors.wire.sync.cluster import Cluster
@@ -38,12 +37,7 @@ ELECTION_MS: Final = 10_000
 OVERLAP_MS: Final = 5_000
 #: The cluster summary, which names the master, can lag behind the statuses by this much.
 SUMMARY_LAG_MS: Final = 1_000
-#: A warning is reported once it has lasted `RAISE_MS`, and resolved once it has been absent for
-#: `CLEAR_MS`. A restart of the agent or the HTTP server takes less time.
-RAISE_MS: Final = 3_000
-CLEAR_MS: Final = 10_000
 PENDING_MAX: Final = 1000
-_WARNING: Final = "warnings "
 
 
 class ClusterWatch:
@@ -51,6 +45,7 @@ class ClusterWatch:
 
     Args:
         headers: the headers that at least one hook subscribes to.
+        alerts: the saved records of the alarms and warnings.
 
     Attributes:
         known: the last notification text for each object. The caller saves it across restarts.
@@ -64,23 +59,23 @@ class ClusterWatch:
         cluster: Cluster,
         headers: Collection[str],
         known: dict[str, str],
+        alerts: dict[str, Alert],
         *,
         was_notifier: bool = False,
     ) -> None:
         self.was_notifier = was_notifier
         self._must_catch_up = was_notifier
-        self._raised_ms: dict[str, int] = {}
+        self.alerts = AlertWatch(cluster, headers, alerts, self._shared_timestamp)
         #: For each object, the timestamp of its last change and the number of changes with it.
         self._changes: dict[str, tuple[int, int]] = {}
         self._cluster = cluster
-        self._headers = headers
+        self._headers = set(headers) - {"alarm"}
         self.known = known
         self.paused: set[str] = set()
         self._local = ""
         self._notifier = ""
         self._is_watching = False
         self._master_seen_ms: int | None = None
-        self._missing_ms: dict[str, int] = {}
         #: Unsent notifications, each with whether other hosts compute the same ID for it.
         self._pending: deque[tuple[Notification, bool]] = deque(maxlen=PENDING_MAX)
 
@@ -106,15 +101,14 @@ class ClusterWatch:
             self._is_watching = True
             for body, _ in self._cluster.statuses():
                 self._compare(now_ms, body, report_new=False)
-            for name in sorted(self._cluster.applications.keys() - self._cluster.alarms.keys()):
-                self._compare(now_ms, AlarmStatus(name, AlarmState.HEALTHY), report_new=False)
-        if self._is_watching and "warnings" in self._headers:
-            self._pending.extend((each, False) for each in self._warnings(now_ms, summary))
-        return self._release()
+            self.alerts.convert(self.known, summary, is_own=self.was_notifier)
+            if self._must_catch_up:
+                self.alerts.claim(now_ms, summary)
+        alerts = self.alerts.compare(now_ms, summary, self._notifier, self.paused)
+        return [*self._release(), *alerts]
 
     def _follow_pauses(self, now_ms: int, summary: ClusterSummary) -> None:
-        pauses = (each for each in summary.warning_details if each["code"] == APPLICATION_PAUSED)
-        paused = set(map(_application_of, pauses))
+        paused = paused_applications(summary)
         resumed = self.paused - paused
         self.paused = paused
         if not resumed or not self._is_watching:
@@ -123,8 +117,6 @@ class ClusterWatch:
         for body, _ in self._cluster.statuses():
             if subject_of(body).application in resumed:
                 self._compare(now_ms, body)
-        for name in sorted(resumed - self._cluster.alarms.keys()):
-            self._compare(now_ms, AlarmStatus(name, AlarmState.HEALTHY), report_new=False)
 
     def _fallback_notifier(self) -> str:
         """Return the first RUNNING host by name, or '' while any host is still UNKNOWN."""
@@ -142,6 +134,7 @@ class ClusterWatch:
             if before.state is AddressState.RUNNING
             else before.local_time_ms
         )
+        self.alerts.lose_notifier(end_ms)
         unsent = (
             (notification, is_shared)
             for notification, is_shared in self._pending
@@ -203,36 +196,6 @@ class ClusterWatch:
             case AddressStatus(state=AddressState.SILENT):
                 return body.remote_time_ms
         return 0
-
-    def _warnings(self, now_ms: int, summary: ClusterSummary) -> Iterator[Notification]:
-        present = {}
-        for details, text in zip(summary.warning_details, summary.warnings, strict=False):
-            # A warning from before a pause must not appear to be resolved by it.
-            key = _WARNING + details["id"]
-            if key in self.known or _application_of(details) not in self.paused:
-                present[key] = text
-
-        missing = (key for key in self.known if key.startswith(_WARNING) and key not in present)
-        self._missing_ms = {key: self._missing_ms.get(key, now_ms) for key in missing}
-        over = [key for key, since_ms in self._missing_ms.items() if now_ms >= since_ms + CLEAR_MS]
-        # A warning that is still shown has only changed its ID, for example in an upgrade.
-        ended = [text for text in map(self.known.pop, over) if text not in summary.warnings]
-        changes = [("CLEARED", f"resolved: {text}") for text in ended]
-        self._raised_ms = {key: self._raised_ms.get(key, now_ms) for key in present}
-        for key, text in present.items():
-            is_new = key not in self.known and now_ms >= self._raised_ms[key] + RAISE_MS
-            changes += [("RAISED", text)] if is_new else []
-            if is_new or key in self.known:
-                self.known[key] = text
-        for state, text in changes:
-            notification_id = id_of("warnings", text, self._local, now_ms)
-            yield Notification(notification_id, now_ms, Subject("warnings", state), text)
-
-
-def _application_of(warning: WarningBody) -> str:
-    """Return the application that a warning or its process belongs to, or ''."""
-    kind, _, name = warning["subject"].partition(":")
-    return name.partition(":")[0] if kind in ("application", "process") else ""
 
 
 def _details(body: Body) -> str:

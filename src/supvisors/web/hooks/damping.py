@@ -107,6 +107,10 @@ class Damper:
         host = subject.addresses if subject.header == "health" else ()
         key = " ".join((subject.header, subject.process or subject.application, *host))
         is_match = matches_hook(self._hook, notification)
+        # Alerts limit their own repeats, because a new outage must never be suppressed.
+        if notification.alert:
+            return notification if is_match else None
+
         # A hook for RUNNING alone follows a program's location, for example to update DNS.
         is_damped = self._hook.state != ("RUNNING",) and self._failures.is_damped(now_ms, subject)
         if is_match and is_damped:

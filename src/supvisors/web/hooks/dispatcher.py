@@ -24,6 +24,7 @@ from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
 from supvisors.web.hooks.cluster_watch import ClusterWatch
+from supvisors.web.hooks.conditions import sees_cluster
 from supvisors.web.hooks.damping import Damper, RecentFailures
 from supvisors.web.hooks.delivery import sender
 from supvisors.web.hooks.notification import Notification, id_of, notification_from_event
@@ -79,7 +80,7 @@ class HookDispatcher:
         # A different PID means that supervisord was down as well.
         was_notifier = store.state.speaker_pid == os.getppid()
         self._cluster_watch = ClusterWatch(
-            feed.cluster, headers, store.state.known, was_notifier=was_notifier
+            feed.cluster, headers, store.state.known, store.state.alerts, was_notifier=was_notifier
         )
         self._gap_ms = 0
 
@@ -104,8 +105,11 @@ class HookDispatcher:
         if not self._queues:
             return
         state = self._store.state
-        before = len(state.known), state.speaker_pid
+        before = len(state.known), state.speaker_pid, self._cluster_watch.alerts.revision
         if isinstance(change, ClusterSummary):
+            is_following = sees_cluster(change) and change.master != change.address
+            for queue in self._queues.values():
+                queue.set_role(is_following=is_following)
             self._enqueue(self._cluster_watch.handle_summary(now_ms(), change))
             for name, damper in self._dampers.items():
                 for notification in damper.settled(now_ms()):
@@ -114,7 +118,7 @@ class HookDispatcher:
             self._failures.observe(now_ms(), change)
             self._enqueue(self._cluster_watch.handle_status(now_ms(), change))
         state.speaker_pid = os.getppid() if self._cluster_watch.was_notifier else 0
-        if (len(state.known), state.speaker_pid) != before:
+        if (len(state.known), state.speaker_pid, self._cluster_watch.alerts.revision) != before:
             self._store.changed()
 
     def describe(self) -> list[HookBody]:
@@ -187,6 +191,7 @@ class HookDispatcher:
         """Drop the state of removed hooks, so that adding one again does not report old changes."""
         state = self._store.state
         state.known = {k: text for k, text in state.known.items() if k.partition(" ")[0] in headers}
+        state.alerts = {k: v for k, v in state.alerts.items() if k.partition(":")[0] in headers}
         for name in state.backlogs.keys() - self._queues.keys() - self._broken.keys():
             facts = [("hook", name), ("waiting", len(state.backlogs.pop(name).waiting))]
             self._log.write(

@@ -39,6 +39,9 @@ class Notification(msgspec.Struct, frozen=True):
         t: Unix time in ms.
         data: the same data as in the event stream.
         count: the number of notifications that this one represents.
+        alert: for an alarm or a warning, an ID that all messages about its problem share.
+        is_first, is_last: it opens its alert, or ends it.
+        is_provisional: it is an alert of a host that had no master, and may only have been cut off.
     """
 
     id: str
@@ -48,6 +51,10 @@ class Notification(msgspec.Struct, frozen=True):
     data: dict[str, Any] = {}
     count: int = 1
     ip: str = ""
+    alert: str = ""
+    is_first: bool = False
+    is_last: bool = False
+    is_provisional: bool = False
 
     def with_ip(self, ips: Mapping[str, str]) -> Notification:
         """Return a copy with the IP addresses of the subject's hosts, as far as `ips` has them."""
@@ -118,6 +125,7 @@ def render(
     subject = notification.subject
     values = {
         "id": notification.id,
+        "alert": notification.alert,
         "hook": hook.name,
         "on": subject.header,
         "text": notification.text

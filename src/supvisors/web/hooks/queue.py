@@ -67,17 +67,42 @@ class HookQueue:
         self._wakeup = asyncio.Event()
         self._sent_s: deque[float] = deque(maxlen=hook.rate[0])
         self._paused_until_s = 0.0
+        self._is_following = False
+        #: The alerts that the receiver has never got from this host, so that they need no end.
+        self._withdrawn: set[str] = set()
         self.counts: Counter[str] = Counter()
         self.problem = ""
 
     def add(self, notification: Notification) -> None:
         """Queue a message. If the queue is full, drop the oldest one that is not being sent."""
+        if notification.alert in self._withdrawn:
+            self._withdrawn.remove(notification.alert)
+            if notification.is_last:
+                return
+
         waiting = self.backlog.waiting
         waiting.append(notification)
         if len(waiting) > WAITING_MAX:
             self._drop(waiting.pop(1))
         self._wakeup.set()
         self._changed()
+
+    def set_role(self, *, is_following: bool) -> None:
+        """Withdraw the provisional alerts once this host follows another master.
+
+        A host that was cut off from the receiver too would otherwise report an outage after its
+        end. The first message may have arrived without a response, so its alert still gets an end.
+        """
+        self._is_following = is_following
+        if not is_following:
+            self._withdrawn.clear()
+            return
+
+        waiting = self.backlog.waiting
+        if outdated := [each for each in waiting[1:] if each.is_provisional]:
+            self._withdrawn.update(each.alert for each in outdated if each.is_first)
+            waiting[1:] = [each for each in waiting[1:] if not each.is_provisional]
+            self._changed()
 
     async def run(self) -> None:
         """Deliver messages until the task is cancelled."""
@@ -113,10 +138,20 @@ class HookQueue:
         wait_s = self._sent_s[0] + period_s - time.monotonic() if len(self._sent_s) == count else 0
         if wait_s > 0:
             await asyncio.sleep(wait_s)
-            if len(self.backlog.waiting) > 1:
-                self.backlog.waiting[:] = [summary_of(self.backlog.waiting)]
-                self._changed()
+            self._combine_waiting()
         self._sent_s.append(time.monotonic())
+
+    def _combine_waiting(self) -> None:
+        """Replace the waiting messages with a summary, except for the latest one of each alert.
+
+        A receiver can neither open nor close an incident from a summary.
+        """
+        waiting = self.backlog.waiting
+        kept = {each.alert: index for index, each in enumerate(waiting) if each.alert}
+        others = [each for index, each in enumerate(waiting) if kept.get(each.alert) != index]
+        if len(others) > 1 and others[0] is waiting[0]:
+            waiting[:] = [summary_of(others), *(waiting[index] for index in sorted(kept.values()))]
+            self._changed()
 
     async def _send(self, notification: Notification) -> None:
         pause_s = 0
@@ -125,6 +160,8 @@ class HookQueue:
             # Retry-After applies to the receiver, so it also delays the following messages.
             while (wait_s := self._paused_until_s - time.monotonic()) > 0:
                 await asyncio.sleep(wait_s)
+            if notification.is_provisional and self._is_following:
+                return
             if not await self.try_once(notification):
                 return
             pause_s = min(2 * pause_s or 1, PAUSE_MAX_S)

@@ -20,6 +20,7 @@ from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, unwritable
 from supvisors.files.reading import read_whole
 from supvisors.web.feed.messages import StreamId, parse_id
+from supvisors.web.hooks.alerts import Alert
 from supvisors.web.hooks.queue import HookBacklog
 from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
@@ -36,12 +37,14 @@ class HookState(msgspec.Struct):
         known: the last notification text for each object, to detect changes after a restart.
         speaker_pid: the PID of supervisord if this host is the one that sends the cluster-wide
             notifications, otherwise 0.
+        alerts: the last message about each alarm and warning.
     """
 
     after: StreamId | None = None
     known: dict[str, str] = {}
     backlogs: dict[str, HookBacklog] = {}
     speaker_pid: int = 0
+    alerts: dict[str, Alert] = {}
 
 
 class HookStore:

@@ -1,0 +1,285 @@
+"""Keeps the receivers' alerts in agreement with the cluster's alarms and warnings.
+
+An *alert* is the series of messages about one problem. Every host records the last message that the
+receivers should have for each alert, and compares it with the present condition. The notifier sends
+the differences. The other hosts only record them, so that each can continue as the next notifier.
+
+A host *owns* the alerts that were open while it was the notifier. It may have been cut off, so that
+no other host knows of them. When it follows another master, it therefore corrects each of its
+alerts once, and then leaves it to that master.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from typing import Final
+
+import msgspec
+
+from supvisors.api.control_socket import ClusterSummary
+from supvisors.domain.model import AlarmState, AlarmStatus, Body
+from supvisors.web.feed.messages import Subject, subject_of
+from supvisors.web.hooks import conditions
+from supvisors.web.hooks.conditions import Condition
+from supvisors.web.hooks.damping import FAILURE_GAP_MS, FAILURES_MIN
+from supvisors.web.hooks.notification import Notification, id_of
+from supvisors.wire import body_as_dict
+from supvisors.wire.sync.cluster import Cluster
+
+#: A warning is reported once it has lasted `RAISE_MS`, and resolved once it has been absent for
+#: `CLEAR_MS`. A restart of the agent or the HTTP server takes less time.
+RAISE_MS: Final = 3_000
+CLEAR_MS: Final = 10_000
+#: The notifier has sent a change within this time after another host has seen it.
+SENDING_MS: Final = 2_000
+#: How long the record of an ended alert is kept.
+KEEP_MS: Final = 24 * 3600_000
+_ENDED: Final = ""
+_SEVERITY: Final = {"RAISED": 1, "DEGRADED": 1, "DOWN": 2}
+
+
+class Alert(msgspec.Struct):
+    """The last message that the receivers should have about one problem.
+
+    Attributes:
+        state: that of the condition, or '' after its end.
+        event_s: the time of the application's last process event before the message.
+        is_in_doubt: the notifier was lost, and may not have sent the message.
+        relapses: how many times in a row the same `culprit` has made the state worse.
+        respite_ms: the longest improvement between those relapses.
+    """
+
+    state: str = _ENDED
+    text: str = ""
+    changed_ms: int = 0
+    message_id: str = ""
+    event_s: int = 0
+    is_own: bool = False
+    is_in_doubt: bool = False
+    culprit: str = ""
+    relapses: int = 0
+    respite_ms: int = 0
+
+    def change(self, now_ms: int, condition: Condition) -> None:
+        """Record a new state."""
+        if _is_worse(condition.state, self.state):
+            lasted_ms = now_ms - self.changed_ms
+            if self.culprit and condition.culprit == self.culprit and lasted_ms < FAILURE_GAP_MS:
+                self.relapses += 1
+                self.respite_ms = max(self.respite_ms, lasted_ms)
+            else:
+                self.culprit = condition.culprit
+                self.relapses = 0
+                self.respite_ms = 0
+        self.state = condition.state
+        self.text = condition.text
+        self.changed_ms = now_ms
+
+
+class AlertWatch:
+    """Produces the notifications for `on = alarm` and `on = warnings`. Times are Unix times in ms.
+
+    Args:
+        alerts: the records by ID, which the caller saves whenever `revision` has changed.
+        timestamp_of: returns a timestamp of a change that is equal on all hosts, or 0.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        headers: Collection[str],
+        alerts: dict[str, Alert],
+        timestamp_of: Callable[[Body], int],
+    ) -> None:
+        self.revision = 0
+        self._cluster = cluster
+        self._headers = headers
+        self._alerts = alerts
+        self._timestamp_of = timestamp_of
+        #: For each alert, the state of its condition and since when it has been observed.
+        self._observed: dict[str, tuple[str, int]] = {}
+
+    def lose_notifier(self, last_seen_ms: int) -> None:
+        """Record that the notifier may not have sent the latest changes."""
+        for key, alert in self._alerts.items():
+            if alert.is_own:
+                self._observed.pop(key, None)
+            elif alert.changed_ms >= last_seen_ms - SENDING_MS:
+                alert.is_in_doubt = True
+
+    def claim(self, now_ms: int, summary: ClusterSummary) -> None:
+        """Own the present problems, which no host has reported if this notifier was down."""
+        for key in self._present(summary):
+            self._alerts.setdefault(key, Alert(changed_ms=now_ms)).is_own = True
+
+    def convert(self, known: dict[str, str], summary: ClusterSummary, *, is_own: bool) -> None:
+        """Take over the alerts that 3.0.0b1 has saved among the texts of other notifications."""
+        ids: dict[str, str] = {}
+        for warning, text in zip(summary.warning_details, summary.warnings, strict=False):
+            ids |= dict.fromkeys((warning["id"], text), conditions.alert_id(warning))
+
+        for old_key in [each for each in known if each.startswith(("alarm ", "warnings "))]:
+            header, _, name = old_key.partition(" ")
+            text = known.pop(old_key)
+            key = ids.get(name) or ids.get(text) or f"{header}:{name}"
+            states = {f"{name} is {state}": state for state in ("DEGRADED", "DOWN")}
+            if state := states.get(text) if header == "alarm" else "RAISED":
+                self._alerts[key] = Alert(state, text, is_own=is_own)
+
+    def compare(
+        self, now_ms: int, summary: ClusterSummary, notifier: str, paused: Collection[str]
+    ) -> Iterator[Notification]:
+        """Update the records, and yield the notifications that this host must send."""
+        current = dict(self._conditions(summary, paused))
+        before = self._observed
+        self._observed = {}
+        for key, condition in current.items():
+            state, since_ms = before.get(key, (None, now_ms))
+            since_ms = min(since_ms, now_ms) if state == condition.state else now_ms
+            self._observed[key] = condition.state, since_ms
+        if not notifier:
+            return
+
+        for key, condition in current.items():
+            alert = self._alerts.setdefault(key, Alert())
+            was_open = alert.state != _ENDED
+            saved = alert.state, alert.is_own
+            if notifier == summary.address:
+                must_send = self._lead(now_ms, key, condition)
+            else:
+                must_send = self._follow(now_ms, key, condition)
+            if must_send:
+                yield msgspec.structs.replace(
+                    _notification(key, alert),
+                    is_first=not was_open,
+                    is_provisional=not conditions.sees_cluster(summary),
+                )
+
+            if (alert.state, alert.is_own) != saved:
+                self.revision += 1
+            if alert.state == _ENDED and now_ms >= alert.changed_ms + KEEP_MS:
+                del self._alerts[key]
+
+    def _present(self, summary: ClusterSummary) -> dict[str, Condition]:
+        found = conditions.warning_conditions(summary) if "warnings" in self._headers else {}
+        if "alarm" in self._headers:
+            for name, alarm in self._cluster.alarms.items():
+                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, summary)
+        return found
+
+    def _conditions(
+        self, summary: ClusterSummary, paused: Collection[str]
+    ) -> Iterator[tuple[str, Condition]]:
+        """Yield the condition of each alert about which this host can make a statement now."""
+        if not summary.agent:
+            return
+
+        # A host that is cut off loses sight of problems, which is no sign of a recovery.
+        sees_cluster = conditions.sees_cluster(summary)
+        present = self._present(summary)
+        for key, condition in present.items():
+            is_better = key in self._alerts and _is_worse(self._alerts[key].state, condition.state)
+            if condition.application not in paused and (sees_cluster or not is_better):
+                yield key, condition
+        if not sees_cluster:
+            return
+
+        held = {
+            *conditions.unrecovered(summary, self._alerts),
+            *(f"alarm:{name}" for name in paused),
+        }
+        for key, alert in self._alerts.items():
+            if key not in present and key not in held:
+                yield key, Condition(_ENDED, alert.text)
+
+    def _lead(self, now_ms: int, key: str, condition: Condition) -> bool:
+        """Update a record on the notifier, and return whether to send it."""
+        alert = self._alerts[key]
+        has_changed = self._update(now_ms, key, condition)
+
+        # An end must not be repeated when the problem is back.
+        is_outdated = alert.state == _ENDED and condition.state != _ENDED
+        must_send = has_changed or (alert.is_in_doubt and not is_outdated)
+        if must_send or alert.state != _ENDED:
+            alert.is_own = True
+            alert.is_in_doubt = False
+        return must_send
+
+    def _follow(self, now_ms: int, key: str, condition: Condition) -> bool:
+        """Update a record while another host is the notifier, and return whether to send it."""
+        alert = self._alerts[key]
+        alert.is_in_doubt = False
+        if not alert.is_own:
+            if condition.is_shared:
+                self._update(now_ms, key, condition)
+            return False
+
+        # After a partition, this host needs a moment to see what the master sees.
+        if now_ms < self._observed[key][1] + CLEAR_MS:
+            return False
+
+        has_changed = self._update(now_ms, key, condition)
+        if has_changed:  # a receiver must not discard it as a copy of the master's earlier message
+            alert.message_id = id_of(key.partition(":")[0], key, alert.state, now_ms)
+        if alert.state == condition.state and condition.is_shared:
+            alert.is_own = False
+        return has_changed
+
+    def _update(self, now_ms: int, key: str, condition: Condition) -> bool:
+        """Record a condition if it has lasted long enough; return whether the state has changed."""
+        alert = self._alerts[key]
+        if condition.state == alert.state:
+            return False
+        if now_ms < self._observed[key][1] + _delay_ms(alert, condition.state):
+            return False
+
+        alert.change(now_ms, condition)
+        header, _, name = key.partition(":")
+        timestamp = self._timestamp_of(_alarm(name, alert)) if header == "alarm" else 0
+
+        # Hosts agree on the time of a process event, but it identifies only the change that
+        # directly follows it. A lost agent, for example, raises an alarm without any event.
+        is_fresh = timestamp > alert.event_s
+        alert.event_s = timestamp
+        alert.message_id = id_of(header, key, alert.state, timestamp if is_fresh else now_ms)
+        return True
+
+
+def _is_worse(state: str, other: str) -> bool:
+    return _SEVERITY.get(state, 0) > _SEVERITY.get(other, 0)
+
+
+def _delay_ms(alert: Alert, state: str) -> int:
+    """Return how long a new state must last before it is reported."""
+    if state == "RAISED":
+        return RAISE_MS
+    if _is_worse(state, alert.state):
+        return 0
+
+    # A service that crashes every few minutes has one incident, although it works in between.
+    if alert.relapses >= FAILURES_MIN - 1:
+        return min(max(CLEAR_MS, 2 * alert.respite_ms), FAILURE_GAP_MS)
+
+    # An application often passes through DEGRADED while it recovers.
+    return CLEAR_MS if alert.state == "RAISED" or state == "DEGRADED" else 0
+
+
+def _alarm(application: str, alert: Alert) -> AlarmStatus:
+    return AlarmStatus(application, AlarmState.__members__.get(alert.state, AlarmState.HEALTHY))
+
+
+def _notification(key: str, alert: Alert) -> Notification:
+    header, _, name = key.partition(":")
+    has_ended = alert.state == _ENDED
+    if header == "alarm":
+        body = _alarm(name, alert)
+        subject = subject_of(body)
+        text = f"{name} is healthy" if has_ended else alert.text
+        data = {"t": alert.changed_ms, "body": body_as_dict(body)}
+    else:
+        subject = Subject(header, "CLEARED" if has_ended else alert.state)
+        text = f"resolved: {alert.text}" if has_ended else alert.text
+        data = {}
+    return Notification(
+        alert.message_id, alert.changed_ms, subject, text, data, alert=key, is_last=has_ended
+    )

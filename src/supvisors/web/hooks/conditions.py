@@ -1,0 +1,160 @@
+"""Derives the conditions that deserve an alert from a cluster summary, and describes them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from supvisors.api.control_socket import ClusterSummary
+from supvisors.api.results import WarningBody
+from supvisors.domain.model import AlarmStatus
+from supvisors.domain.notice import APPLICATION_PAUSED, PROBLEM_OF_PHASE, REPORTED_BY
+
+#: An alarm names at most this many hosts to which its application moves.
+NAMES_MAX: Final = 3
+#: The warnings that all hosts derive alike, in addition to those about applications.
+_SHARED_CODES: Final = frozenset(
+    {
+        *PROBLEM_OF_PHASE,
+        "update_failed",
+        "update_overdue",
+        "label_unknown",
+        "requirement_unknown",
+        "self_fence_outdated",
+        "still_running",
+    }
+)
+_HOST_EVENTS: Final = {
+    "host_silent": "{} stopped responding",
+    "host_shut_down": "{} was shut down",
+    "host_fenced": "{} was fenced",
+    "agent_down": "the agent on {} is down",
+    "supervisord_died": "the supervisord on {} died",
+    "supervisord_not_responding": "the supervisord on {} does not respond",
+}
+
+
+class Condition(NamedTuple):
+    """The present state of an alarm or a warning, as this host sees it.
+
+    Attributes:
+        is_shared: every host sees it. A clock skew, for example, depends on the observer.
+        culprit: for an alarm that a failing process has caused, the subject of that process.
+    """
+
+    state: str
+    text: str
+    application: str = ""
+    is_shared: bool = True
+    culprit: str = ""
+
+
+def application_of(warning: WarningBody) -> str:
+    """Return the application that a warning or its process belongs to, or ''."""
+    kind, _, name = warning["subject"].partition(":")
+    return name.partition(":")[0] if kind in ("application", "process") else ""
+
+
+def paused_applications(summary: ClusterSummary) -> set[str]:
+    """Return the names of the applications that an operator has paused."""
+    pauses = (each for each in summary.warning_details if each["code"] == APPLICATION_PAUSED)
+    return set(map(application_of, pauses))
+
+
+def sees_cluster(summary: ClusterSummary) -> bool:
+    """Return whether this host has a working master, so that its view is that of the cluster."""
+    return summary.agent and bool(summary.master) and summary.quorum
+
+
+def alert_id(warning: WarningBody) -> str:
+    """Return the ID of a warning's alert, which is the same for all phases of its problem."""
+    if problem := PROBLEM_OF_PHASE.get(warning["code"]):
+        return f"warnings:{problem}:{warning['subject']}".removesuffix(":")
+    return f"warnings:{warning['id']}"
+
+
+def warning_conditions(summary: ClusterSummary) -> dict[str, Condition]:
+    """Return the warnings by the IDs of their alerts."""
+    found: dict[str, Condition] = {}
+    for warning, text in zip(summary.warning_details, summary.warnings, strict=False):
+        # Without a master nothing starts. That is one problem, and not one for each process.
+        if warning["code"] == "process_down" and not summary.master:
+            continue
+
+        application = application_of(warning)
+        is_shared = (
+            bool(application) or warning["code"] in _SHARED_CODES or REPORTED_BY in warning["id"]
+        )
+        found.setdefault(alert_id(warning), Condition("RAISED", text, application, is_shared))
+    return found
+
+
+def unrecovered(summary: ClusterSummary, alerts: Collection[str]) -> Iterator[str]:
+    """Yield the alerts that must not end yet, even if they have no alarm or warning now."""
+    # The agent that has just started, or has just got a master, has yet to raise the alarm.
+    for name, level in summary.application_health.items():
+        if level != "Healthy":
+            yield f"alarm:{name}"
+
+    # A disk stays full while its host cannot report it.
+    reported = [key for key in alerts if REPORTED_BY in key]
+    for warning in summary.warning_details:
+        if PROBLEM_OF_PHASE.get(warning["code"]) == "unavailable":
+            host = warning["subject"].partition(":")[2]
+            yield from (key for key in reported if f"{REPORTED_BY}{host}:" in key)
+
+    # A process has no warning while it is being restarted or moved.
+    for problem in summary.problems:
+        for process in problem["processes"]:
+            if not process["has_moved"]:
+                subject = f"process:{process['namespec']}"
+                yield alert_id(WarningBody(id="", code="process_down", subject=subject))
+
+
+def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary) -> Condition:
+    """Return the condition of a failed application, with a text that names the main cause."""
+    name = alarm.application_name
+    problems = [each for each in summary.problems if _processes_of(name, each)]
+
+    # When one program moves its application, all others are down too. Only the cause has a hint.
+    problems.sort(key=lambda each: (not each["subject"].startswith("host:"), not each["hint"]))
+    causes = [_describe(name, each, summary) for each in problems[:1]]
+    if not summary.master:
+        causes.append(f"reported by {summary.address}, which has no master and may be cut off")
+
+    text = f"{name} is {alarm.state.name.lower()}"
+    if causes:
+        text += f": {'; '.join(causes)}"
+    subject = problems[0]["subject"] if problems else ""
+    culprit = subject if subject.startswith("process:") else ""
+    return Condition(alarm.state.name, text, name, culprit=culprit)
+
+
+def _processes_of(application: str, problem: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the processes of an application that still suffer from a problem."""
+    prefix = f"{application}:"
+    own = (each for each in problem["processes"] if each["namespec"].startswith(prefix))
+    return [each for each in own if not each["has_moved"]]
+
+
+def _describe(application: str, problem: Mapping[str, Any], summary: ClusterSummary) -> str:
+    """Return what has happened, and for a lost host what becomes of the application."""
+    kind, _, host = problem["subject"].partition(":")
+    if kind != "host":
+        return f"{problem['title']}. {problem['reason'].removesuffix('.')}"
+
+    event = _HOST_EVENTS.get(problem["code"], "{} is unavailable").format(host)
+    if not summary.master:
+        return event
+
+    # An agent of 3.0.0b1 does not send `is_moving`.
+    processes = _processes_of(application, problem)
+    if targets := sorted({each["address"] for each in processes if each.get("is_moving")} - {host}):
+        return f"{event}; moving to {' and '.join(targets[:NAMES_MAX])}"
+
+    # The master chooses the new host only when the old copy must have stopped.
+    if any(each.get("is_moving") for each in processes):
+        ready = summary.standbys.get(application, {}).get("ready", ())
+        where = " or ".join(ready) if 0 < len(ready) <= NAMES_MAX else "another host"
+        return f"{event}; moving to {where}"
+    return f"{event}; {processes[0]['namespec']}: {processes[0]['reason']}"

@@ -1,0 +1,236 @@
+"""Each alarm and warning has one beginning and one end, whichever host sends them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+import pytest
+
+from supvisors.api.control_socket import ClusterSummary
+from supvisors.api.results import WarningBody
+from supvisors.daemon.log import Log
+from supvisors.domain.model import AddressState, AddressStatus, AlarmState, AlarmStatus
+from supvisors.domain.notice import Notice, by_id
+from supvisors.web.hooks.cluster_watch import ClusterWatch
+from supvisors.web.hooks.notification import Notification
+from supvisors.web.hooks.queue import HookBacklog, HookQueue
+from supvisors.web.hooks.store import HookState
+from supvisors.web.routes.streaming import race
+from supvisors.wire.sync.cluster import Cluster
+from tests.support.web.hooks import Receiver
+
+LOOP = Notice("crash_loop", "web crashes", item="a", subject="process:shop:web")
+PAUSE = Notice("application_paused", "paused", subject="application:shop")
+WEB = {"namespec": "shop:web", "has_moved": False, "address": "a", "reason": "it has no host"}
+CRASH = {
+    "subject": LOOP.subject,
+    "title": "web is down",
+    "reason": "It exited.",
+    "hint": "",
+    "processes": [WEB],
+}
+
+
+class Hosts:
+    """The watchers of the hosts a, b and c, and their common receiver."""
+
+    def __init__(self) -> None:
+        self.now_ms = 10**12
+        self.sent: list[Notification] = []
+        self.saved = {name: HookState() for name in "abc"}
+        self._clusters = {name: Cluster() for name in "abc"}
+        self._watches: dict[str, ClusterWatch] = {}
+        for name in "abc":
+            self.restart(name)
+        self.run(5)
+
+    def restart(self, name: str, *, was_notifier: bool = False) -> None:
+        saved = msgspec.json.decode(msgspec.json.encode(self.saved[name]), type=HookState)
+        self.saved[name] = saved
+        self._watches[name] = ClusterWatch(
+            self._clusters[name],
+            ["alarm", "warnings"],
+            saved.known,
+            saved.alerts,
+            was_notifier=was_notifier,
+        )
+
+    def run(
+        self,
+        seconds: int,
+        side: str = "abc",
+        alarm: str = "HEALTHY",
+        notices: Sequence[Notice] = (),
+        **fields: Any,
+    ) -> None:
+        """Let the hosts of one side see a state. The first is the master, unless it is alone."""
+        master = side[0] if len(side) > 1 else ""
+        fields["warnings"] = tuple(map(str, notices))
+        fields["warning_details"] = [
+            WarningBody(id=key, code=each.code, subject=each.subject)
+            for key, each in by_id(notices).items()
+        ]
+        for _ in range(seconds):
+            self.now_ms += 1000
+            for name in side:
+                cluster = self._clusters[name]
+                cluster.apply(AlarmStatus("shop", AlarmState[alarm]))
+                for peer in "abc":
+                    state = AddressState.RUNNING if peer in side else AddressState.SILENT
+                    seen_ms = self.now_ms if peer in side else cluster.addresses[peer].local_time_ms
+                    cluster.apply(AddressStatus(peer, state, seen_ms, seen_ms))
+                summary = ClusterSummary(name, True, master, bool(master), **fields)
+                self.sent += self._watches[name].handle_summary(self.now_ms, summary)
+
+    @property
+    def states(self) -> str:
+        return " ".join(each.subject.state for each in self.sent)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_a_host_that_was_cut_off_ends_its_own_alerts(is_restarted: bool) -> None:
+    hosts = Hosts()
+    hosts.run(20, "c", "DEGRADED", [Notice("no_quorum", "no quorum")])
+    if is_restarted:
+        hosts.restart("c")
+    hosts.run(60)
+    assert hosts.states == "RAISED DEGRADED CLEARED HEALTHY"
+
+
+@pytest.mark.parametrize("side", ["bc", "bca"])
+def test_only_the_new_master_ends_the_alerts_of_its_predecessor(side: str) -> None:
+    hosts = Hosts()
+    hosts.run(20, "abc", "DOWN", [LOOP])
+    hosts.run(20, side, "DOWN", [LOOP])
+    hosts.run(60, side)
+    assert hosts.states == "DOWN RAISED HEALTHY CLEARED"
+
+
+def test_a_host_without_a_master_ends_nothing() -> None:
+    hosts = Hosts()
+    hosts.run(20, "abc", "DOWN", [LOOP])
+    hosts.run(60, "c")
+    assert hosts.states == "DOWN RAISED"
+
+
+@pytest.mark.parametrize("alarm", ["HEALTHY", "DOWN"])
+def test_a_new_master_repeats_a_last_minute_end_only_if_it_is_still_true(alarm: str) -> None:
+    hosts = Hosts()
+    hosts.run(20, "abc", "DOWN")
+    hosts.run(1)
+    hosts.run(20, "bc", alarm)
+    assert hosts.states == f"DOWN HEALTHY {alarm}"
+
+
+def test_a_restarted_notifier_reports_what_it_has_missed_under_a_new_master() -> None:
+    hosts = Hosts()
+    hosts.restart("c", was_notifier=True)
+    hosts.run(20, "ab", "DOWN")
+    hosts.sent.clear()
+    hosts.run(20, "abc", "DOWN")
+    assert hosts.states == "DOWN"
+
+
+def test_a_failing_process_has_one_alert_through_all_phases_and_hosts() -> None:
+    hosts = Hosts()
+    for code, host in ("crash_loop", "a"), ("crash_loop", "b"), ("keeps_failing", ""):
+        notice = Notice(code, code, item=host, subject=LOOP.subject)
+        assert by_id([notice]).keys() == by_id([LOOP]).keys()
+        hosts.run(20, notices=[notice])
+        hosts.run(20, problems=[CRASH])
+    hosts.run(20)
+    assert hosts.states == "RAISED CLEARED"
+    assert len({each.alert for each in hosts.sent}) == 1
+
+
+def test_an_alarm_that_keeps_returning_stays_open_but_hides_no_later_outage() -> None:
+    hosts = Hosts()
+    for _ in range(20):
+        hosts.run(3, alarm="DOWN", problems=[CRASH])
+        hosts.run(30)
+    assert hosts.states == "DOWN HEALTHY " * 4 + "DOWN"
+    hosts.run(40)
+    hosts.run(1, alarm="DOWN")
+    hosts.run(1)
+    assert hosts.states.split() == ["DOWN", "HEALTHY"] * 6
+
+
+def test_a_paused_application_alerts_only_after_its_pause() -> None:
+    hosts = Hosts()
+    hosts.run(20, "abc", "DOWN", [PAUSE, LOOP])
+    assert hosts.states == ""
+    hosts.run(20, "abc", "DOWN", [LOOP])
+    assert hosts.states == "DOWN RAISED"
+
+
+def test_alerts_that_an_older_version_has_saved_end_without_being_repeated() -> None:
+    hosts = Hosts()
+    hosts.saved["a"].known = {"alarm shop": "shop is DOWN", "warnings old": str(LOOP)}
+    hosts.restart("a")
+    hosts.run(20, "abc", "DOWN", [LOOP])
+    hosts.run(20)
+    assert hosts.states == "HEALTHY CLEARED"
+
+
+@pytest.mark.parametrize(
+    ("process", "outlook"),
+    [
+        ({"is_moving": True, "address": "b"}, "moving to b"),
+        ({"is_moving": True}, "moving to another host"),
+        ({}, "shop:web: it has no host"),
+    ],
+)
+def test_an_alarm_names_the_lost_host_and_what_follows(
+    process: dict[str, Any], outlook: str
+) -> None:
+    hosts = Hosts()
+    lost = {"subject": "host:a", "code": "host_silent", "hint": "", "processes": [WEB | process]}
+    hosts.run(1, "bc", "DOWN", problems=[CRASH, lost])
+    assert hosts.sent[0].text == f"shop is down: a stopped responding; {outlook}"
+
+
+def test_the_loss_of_a_host_does_not_resolve_the_warning_that_it_has_reported() -> None:
+    hosts = Hosts()
+    hosts.run(20, notices=[Notice("file_not_written", "the disk is full").reported_by("c")])
+    hosts.run(20, "ab", notices=[Notice("host_silent", "c is SILENT", subject="host:c")])
+    assert hosts.states == "RAISED RAISED"
+    hosts.run(20)
+    assert hosts.states == "RAISED RAISED CLEARED CLEARED"
+
+
+def test_a_failed_update_is_reported_once_despite_a_change_of_master() -> None:
+    hosts = Hosts()
+    for side in "abc", "bca":
+        hosts.run(20, side, notices=[Notice("update_failed", "update 7 failed", item="7")])
+    hosts.run(20, "bca")
+    assert hosts.states == "RAISED CLEARED"
+
+
+@pytest.mark.parametrize(
+    ("is_following", "expected"), [(True, "CLEARED"), (False, "RAISED DOWN CLEARED HEALTHY")]
+)
+def test_undelivered_alerts_of_a_cut_off_host_are_withdrawn_if_another_is_the_master(
+    is_following: bool, expected: str
+) -> None:
+    hosts = Hosts()
+    down = Notice("process_down", "web has no master", subject=LOOP.subject)
+    hosts.run(20, "c", "DOWN", [Notice("no_quorum", "no quorum"), down])
+    hosts.run(20)
+    delivered = []
+
+    async def deliver(notification: Notification, _: int) -> None:
+        delivered.append(notification.subject.state)
+
+    async def until_empty() -> None:
+        while queue.backlog.waiting:
+            await asyncio.sleep(0.01)
+
+    queue = HookQueue(Receiver().hook, HookBacklog(), deliver, lambda: None, Log())
+    for notification in hosts.sent:
+        queue.set_role(is_following=is_following and notification.is_last)
+        queue.add(notification)
+    asyncio.run(race(queue.run(), until_empty()))
+    assert delivered == expected.split()
