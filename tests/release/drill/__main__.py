@@ -10,11 +10,12 @@ import time
 from tests.release.drill.audit import Audit
 from tests.release.drill.cluster import DrillCluster, running_cluster
 from tests.release.drill.events import EVENTS, hang
+from tests.release.drill.pager import SHOP_ALARM, alert_failures
 from tests.support.runner.requirements import REQUIREMENTS, is_available
 from tests.support.tree import ROOT
 
 LOGS = ROOT / "build" / "drill"
-ROW = "{:<23} {:<16} {:<7} {:>8} {:>8} {:>8} {:>8}  {}"
+ROW = "{:<23} {:<16} {:<7} {:>8} {:>8} {:>8} {:>8} {:>6} {:>8}  {}"
 
 
 def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
@@ -29,26 +30,43 @@ def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
     try:
         cluster.wait_until_settled()
         event.prepare(cluster)
+        cluster.wait_for_end_of_alerts()
         host = cluster.service_host()
         target = f"{host.name}, {'master' if cluster.master() == host.name else 'follower'}"
         begin_s = time.monotonic()
         event.apply(cluster, host)
         cluster.wait_until_settled()
         cluster.wait_for_examples(audit)
+        cluster.wait_for_end_of_alerts()
     except AssertionError as error:
         errors.append(str(error) if target else f"before the event: {error}")
+    return _report(cluster, name, target, begin_s, errors)
+
+
+def _report(
+    cluster: DrillCluster, name: str, target: str, begin_s: float, errors: list[str]
+) -> bool:
+    """Check the observations of an event, print its row, and return whether it has passed."""
+    event = EVENTS[name]
     seen = cluster.observer.since(begin_s)
     is_hang = event.apply is hang
     failures = (seen.failures(is_hang=is_hang) if target else []) or errors
     restarts = seen.restarts(event.faulty)
     failures += event.harm(restarts, cluster.observer.failed_requests(begin_s))
+    messages = cluster.pager.since(begin_s)
+    failures += alert_failures(
+        messages, seen, must_alert=event.must_alert, is_paused=event.is_paused
+    )
+    alarms = sum(each.alert == SHOP_ALARM for each in messages)
+
     count = len(restarts) if event.faulty or event.is_harmless else "-"
     hosts = "+".join(sorted({copy.host for copy in seen.copies[-1][1]})) or "-"
     times_s = (seen.outage_s(), seen.green_s(is_hang=is_hang), seen.overlap_s())
     times = (f"{time_s:.1f} s" for time_s in times_s)
     result = f"FAILED: {'; '.join(failures)}" if failures else "passed"
-    print(ROW.format(name, target, hosts, *times, count, result), flush=True)
+    print(ROW.format(name, target, hosts, *times, count, alarms, len(messages), result), flush=True)
     cluster.save_logs(LOGS / name)
+    cluster.pager.save(LOGS / name / "alerts.log", begin_s)
     return not failures
 
 
@@ -68,7 +86,18 @@ def main() -> int:
     begin_s = time.monotonic()
     failed = []
     print(
-        ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "GREEN", "OVERLAP", "RESTARTS", "RESULT"),
+        ROW.format(
+            "EVENT",
+            "HIT",
+            "NOW ON",
+            "OUTAGE",
+            "GREEN",
+            "OVERLAP",
+            "RESTARTS",
+            "ALARMS",
+            "MESSAGES",
+            "RESULT",
+        ),
         flush=True,
     )
     while pending:

@@ -24,6 +24,7 @@ from tests.release.drill.observer import (
     panel_of,
     status_of,
 )
+from tests.release.drill.pager import Pager, open_alerts
 from tests.support.debian.debian_root import debian_root
 from tests.support.debian.hosts import Host, built_package, debian_hosts
 from tests.support.live.harness import wait_for
@@ -42,9 +43,12 @@ def wait_until(condition: Callable[[], object], what: str | Callable[[], str]) -
 
 
 class DrillCluster:
-    """The hosts and their observer."""
+    """The hosts, their observer and the receiver of their alerts."""
 
-    def __init__(self, hosts: Mapping[str, Host], observer: Observer, shared: Path) -> None:
+    def __init__(
+        self, hosts: Mapping[str, Host], observer: Observer, pager: Pager, shared: Path
+    ) -> None:
+        self.pager = pager
         self.hosts = hosts
         self.observer = observer
         self._shared = shared
@@ -66,6 +70,16 @@ class DrillCluster:
             lambda: not self.audit().failures(before),
             lambda: "; ".join(self.audit().failures(before)),
         )
+
+    def wait_for_end_of_alerts(self) -> None:
+        """Wait until the receiver has had no open alert for a few seconds."""
+        messages = self.pager.messages
+
+        def is_quiet() -> bool:
+            return not open_alerts(messages) and not self.pager.since(time.monotonic() - STEADY_S)
+
+        # Some warnings are shown for a minute after their cause.
+        wait_for(is_quiet, lambda: f"the end of {open_alerts(messages)}", 2 * RECOVERY_S, PERIOD_S)
 
     def service_host(self) -> Host:
         """Return the host that runs the service, according to the process tables."""
@@ -180,12 +194,14 @@ def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
             _use_fast_setting(alpha)
         for name in names[1:]:
             alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
-        conf = shop_conf(SHOP / "additions.conf", is_fast=is_fast)
+        pager = alpha.net.inside(CLIENT, lambda: Pager(alpha.net.ip(CLIENT)))
+        stack.enter_context(pager.running())
+        conf = shop_conf(SHOP / "additions.conf", is_fast=is_fast) + pager.section
         for host in hosts.values():
             host.write("/etc/supervisor/conf.d/shop.conf", conf)
         alpha.run("supvisors cluster update --yes")
         observer = Observer(hosts)
         with observer.running():
-            cluster = DrillCluster(hosts, observer, shared)
+            cluster = DrillCluster(hosts, observer, pager, shared)
             cluster.wait_until_settled()
             yield cluster

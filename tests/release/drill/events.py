@@ -40,6 +40,8 @@ class Event:
         faulty: the programs that the fault hits, or none if it hits a whole host.
         is_harmless: the event fails if any other program is restarted.
         loses_no_request: the event fails if the client gets any error.
+        must_alert: the fault always lasts long enough for an alarm or a warning.
+        is_paused: the event fails if the shop raises an alarm.
     """
 
     apply: Callable[[DrillCluster, Host], None]
@@ -47,6 +49,8 @@ class Event:
     faulty: tuple[str, ...] = ()
     is_harmless: bool = False
     loses_no_request: bool = False
+    must_alert: bool = True
+    is_paused: bool = False
 
     def harm(self, restarts: list[str], failed_requests: int) -> Iterator[str]:
         """Yield a description of each effect that this event must not have."""
@@ -310,13 +314,19 @@ def package_upgrade(cluster: DrillCluster, host: Host) -> None:
 
 def pause_and_resume(cluster: DrillCluster) -> None:
     set_role(cluster, is_master=False)
+    cluster.wait_for_end_of_alerts()  # now, so that the power cut follows the pause directly
     cluster.service_host().run("supvisors pause && supvisors resume")
 
+
+_maintenance = partial(Event, must_alert=False, is_paused=True)
+_LASTING = ("bad-job", "broken-dashboard")
 
 #: Debian's unit has KillMode=process, and systemd's default is control-group.
 EVENTS = {
     **{
-        f"{name}-{mode}": Event(apply, partial(set_kill_mode, mode=mode))
+        f"{name}-{mode}": Event(
+            apply, partial(set_kill_mode, mode=mode), must_alert=apply is poweroff
+        )
         for mode in ("control-group", "process")
         for name, apply in (
             ("poweroff", poweroff),
@@ -331,16 +341,20 @@ EVENTS = {
     "hung-log-disk": Event(hung_log_disk),
     "partition": Event(partition),
     "crash": Event(
-        partial(send_signal, program="celery", number=signal.SIGKILL), faulty=("celery",)
+        partial(send_signal, program="celery", number=signal.SIGKILL),
+        faulty=("celery",),
+        must_alert=False,
     ),
     "sigterm": Event(
-        partial(send_signal, program="gunicorn", number=signal.SIGTERM), faulty=("gunicorn",)
+        partial(send_signal, program="gunicorn", number=signal.SIGTERM),
+        faulty=("gunicorn",),
+        must_alert=False,
     ),
     "hang": Event(hang, faulty=("gunicorn",)),
     "full-disk": Event(full_disk, faulty=("celery",)),
     "redis-outage": Event(redis_outage, faulty=("redis", "celery")),
     **{
-        name: Event(apply, faulty=(program,), is_harmless=True)
+        name: Event(apply, faulty=(program,), is_harmless=True, must_alert=name in _LASTING)
         for name, apply, program in (
             ("worker-killed", kill_mailer_three_times, "mailer"),
             ("bad-job", partial(break_everywhere, program="mailer"), "mailer"),
@@ -349,10 +363,10 @@ EVENTS = {
             ("restart-script", restart_on_each_host, "mailer"),
         )
     },
-    "paused-standbys-off": Event(standbys_off, is_harmless=True, loses_no_request=True),
-    "paused-agents-stopped": Event(agents_stopped, is_harmless=True, loses_no_request=True),
-    "paused-switch-reboot": Event(switch_reboot, is_harmless=True),
-    "paused-package-upgrade": Event(package_upgrade),
+    "paused-standbys-off": _maintenance(standbys_off, is_harmless=True, loses_no_request=True),
+    "paused-agents-stopped": _maintenance(agents_stopped, is_harmless=True, loses_no_request=True),
+    "paused-switch-reboot": _maintenance(switch_reboot, is_harmless=True),
+    "paused-package-upgrade": _maintenance(package_upgrade),
     "power-cut-after-resume": Event(power_cut, pause_and_resume),
     "staged-shutdown": Event(staged_shutdown),
 }

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.release.drill.measures import Copy, Observations
+from tests.release.drill.pager import SHOP_ALARM, Message, alert_failures, open_alerts
 
 ONE = frozenset({Copy("redis", "alpha", 10), Copy("nginx", "alpha", 11)})
 TWO = ONE | {Copy("redis", "beta", 10)}
@@ -82,3 +83,20 @@ def test_green_panel_during_a_hang_counts_from_the_failed_check() -> None:
     health = [(s, "Healthy" if s < 30 else "Degraded") for s in range(61)]
     seen = replace(minute((10, 40)), health=health, green=green_until(32))
     assert (seen.green_s(), seen.green_s(is_hang=True)) == (22, 2)
+
+
+@pytest.mark.parametrize(
+    ("states", "failures", "is_open"),
+    [
+        ({15: "DOWN", 41: "HEALTHY"}, 0, False),
+        ({15: "DOWN", 30: "HEALTHY"}, 1, False),
+        ({15: "DOWN", 41: "HEALTHY", 45: "DOWN"}, 0, True),
+        ({}, 2, False),
+    ],
+)
+def test_outage_needs_an_alarm_that_ends_after_it(
+    states: dict[int, str], failures: int, is_open: bool
+) -> None:
+    messages = [Message(time_s, "", SHOP_ALARM, state, "") for time_s, state in states.items()]
+    found = alert_failures(messages, minute((10, 40)), must_alert=True, is_paused=False)
+    assert (len(list(found)), bool(open_alerts(messages))) == (failures, is_open)
