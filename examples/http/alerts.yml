@@ -22,20 +22,82 @@ groups:
         annotations:
           summary: "Host {{ $labels.address }} is unreachable or fenced"
       - alert: SupvisorsApplicationFailed
-        expr: max by (application) (supvisors_application_health{status="Down"}) == 1
+        expr: >
+          max by (application) (supvisors_application_health{status="Down"}) == 1
+          unless on (application) supvisors_application_paused == 1
         for: 1m
         annotations:
           summary: "Application {{ $labels.application }} is down"
       - alert: SupvisorsApplicationDegraded
-        expr: max by (application) (supvisors_application_health{status="Degraded"}) == 1
+        expr: >
+          max by (application) (supvisors_application_health{status="Degraded"}) == 1
+          unless on (application) supvisors_application_paused == 1
         for: 1m
         annotations:
           summary: "A process of application {{ $labels.application }} has failed or is unreachable"
       - alert: SupvisorsCrashLoop
-        expr: increase(supvisors_process_restarts_total[10m]) > 5
+        expr: >
+          increase(supvisors_process_restarts_total[10m]) > 5
+          unless on (application) supvisors_application_paused == 1
         annotations:
           summary: "{{ $labels.application }}:{{ $labels.process }} restarted more than 5 times in 10 minutes"
       - alert: SupvisorsJournalLosesEvents
         expr: increase(supvisors_journal_lost_total[10m]) > 0
         annotations:
           summary: "Events could not be written to the journal on {{ $labels.instance }}"
+      - alert: SupvisorsSupervisordStalled
+        expr: max(supvisors_warnings_by_code{code="supervisord_not_responding"}) > 0
+        for: 1m
+        annotations:
+          summary: "A supervisord does not respond; 'supvisors status' names its host"
+      - alert: SupvisorsHookFailing
+        expr: max(supvisors_warnings_by_code{code=~"hook_failing|hook_invalid"}) > 0
+        for: 2m
+        annotations:
+          summary: "A hook cannot deliver its messages; see 'supvisors hooks list'"
+      - alert: SupvisorsJobFailed
+        expr: >
+          max by (application, process)
+          (label_replace(supvisors_job_failed, "application", "$1", "process", "([^:]*):.*")) == 1
+          unless on (application) supvisors_application_paused == 1
+        for: 1m
+        annotations:
+          summary: "The last run of the scheduled job {{ $labels.process }} has failed"
+      - alert: SupvisorsDeploymentFailed
+        expr: max(supvisors_warnings_by_code{code=~"update_failed|update_overdue"}) > 0
+        for: 1m
+        annotations:
+          summary: "An update has failed or exceeded its timeout; see 'supvisors status'"
+      - alert: SupvisorsNoStandby
+        # An application that already runs on every host needs no standby.
+        expr: >
+          max by (application) (supvisors_application_standbys) == 0
+          and on (application) supvisors_application_unready_host
+          unless on (application) supvisors_application_paused == 1
+        for: 10m
+        annotations:
+          summary: "No host is ready to take over {{ $labels.application }}"
+      - alert: SupvisorsPauseForgotten
+        expr: max by (application) (supvisors_application_paused) == 1
+        for: 4h
+        annotations:
+          summary: "{{ $labels.application }} has been paused for four hours, and does not fail over"
+      - alert: SupvisorsWarning
+        # The rules above cover the excluded codes.
+        expr: >
+          max by (code) (supvisors_warnings_by_code{
+          code!~"process_down|process_quit|crash_loop|keeps_failing|check_failed|copy_failed|copy_missing",
+          code!~"host_silent|host_shut_down|host_fenced|agent_down|no_quorum|supervisord_not_responding",
+          code!~"hook_failing|hook_invalid|job_failed|update_failed|update_overdue"}) > 0
+        for: 5m
+        annotations:
+          summary: "The warning {{ $labels.code }} has lasted five minutes; see 'supvisors status'"
+      - alert: SupvisorsClusterUnhealthy
+        # This fires only if neither a pause nor a more specific alert explains the status.
+        expr: >
+          max(supvisors_cluster_health{status=~"Degraded|Down"}) == 1
+          unless on () supvisors_application_paused == 1
+          unless on () ALERTS{alertname=~"Supvisors.+", alertname!~"Supvisors(ClusterUnhealthy|Warning|NoStandby)"}
+        for: 5m
+        annotations:
+          summary: "The cluster is degraded or down; see 'supvisors status'"

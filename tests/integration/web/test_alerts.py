@@ -16,6 +16,11 @@ from tests.support.web.alerts import ALERTS, FIRED, check_queries
 DOWN: Final = 'supvisors_application_health{application="shop",status="Down"}'
 DEGRADED: Final = 'supvisors_application_health{application="shop",status="Degraded"}'
 SILENT: Final = 'supvisors_address_state{address="beta",state="SILENT"}'
+WARNING: Final = 'supvisors_warnings_by_code{code="%s"}'
+CLUSTER: Final = 'supvisors_cluster_health{status="Degraded"}'
+STANDBYS: Final = 'supvisors_application_standbys{application="shop"}'
+PAUSED: Final = 'supvisors_application_paused{application="shop"}'
+JOB: Final = 'supvisors_job_failed{process="shop:report"}'
 #: One sample a minute, in promtool's notation. It includes the effects of one failover.
 HEALTHY: Final = {
     "supvisors_agent_up": "1x5 0 1x5",
@@ -25,6 +30,8 @@ HEALTHY: Final = {
     DEGRADED: "0x6 1 0x4",
     "supvisors_process_restarts_total": "0x5 1x6",
     "supvisors_journal_lost_total": "0x12",
+    CLUSTER: "0x5 1 0x5",
+    STANDBYS: "2x5 0 2x5",
 }
 FAULTS: Final = {
     "SupvisorsAgentDown": {"supvisors_agent_up": "0x12"},
@@ -34,6 +41,20 @@ FAULTS: Final = {
     "SupvisorsApplicationDegraded": {DEGRADED: "1x12"},
     "SupvisorsCrashLoop": {"supvisors_process_restarts_total": "0+1x12"},
     "SupvisorsJournalLosesEvents": {"supvisors_journal_lost_total": "0x8 7x3"},
+    "SupvisorsSupervisordStalled": {
+        WARNING % "supervisord_not_responding": "1x12",
+        CLUSTER: "1x12",
+    },
+    "SupvisorsHookFailing": {WARNING % "hook_failing": "1x12"},
+    "SupvisorsJobFailed": {JOB: "1x12"},
+    "SupvisorsDeploymentFailed": {WARNING % "update_failed": "1x12"},
+    "SupvisorsNoStandby": {
+        STANDBYS: "0x12",
+        'supvisors_application_unready_host{application="shop"}': "1x12",
+    },
+    "SupvisorsPauseForgotten": {PAUSED: "1x250", DOWN: "1x250", JOB: "1x250", CLUSTER: "1x250"},
+    "SupvisorsWarning": {WARNING % "clock_skew": "1x12"},
+    "SupvisorsClusterUnhealthy": {CLUSTER: "1x12"},
 }
 
 
@@ -45,7 +66,8 @@ def test_every_sample_alert_is_tested() -> None:
 @pytest.mark.parametrize("name", FAULTS)
 def test_each_alert_fires_for_its_fault_and_not_for_a_failover(tmp_path: Path, name: str) -> None:
     expected = {FIRED % "alertname": [f'{{alertname="{name}"}}']}
-    check_queries(tmp_path, HEALTHY | FAULTS[name], expected)
+    minutes = 250 if PAUSED in FAULTS[name] else 12
+    check_queries(tmp_path, HEALTHY | FAULTS[name], expected, minutes)
 
 
 @pytest.mark.needs("prometheus")

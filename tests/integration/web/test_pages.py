@@ -39,6 +39,11 @@ from tests.support.web.harness import (
 
 EXAMPLES = ROOT / "examples" / "http"
 TEXTS = {page: (ROOT / "docs" / page).read_text() for page in HTTP_PAGES}
+SHOP = (
+    "[group:shop]\nprograms = web, report\nfailover = together\n"
+    "[program:web]\ncommand = sleep 1000\n"
+    "[program:report]\ncommand = true\nstartsecs = 0\nschedule = 30 2 29 2 *\n"
+)
 CADDY = "{\nadmin off\nauto_https off\ndefault_bind 127.0.0.1\ndefault_sni ops.example.org\n}\n"
 NGINX = "daemon off; master_process off; pid nginx.pid; events {} http { access_log off; %s }"
 
@@ -100,7 +105,8 @@ def test_documented_chat_and_mail_hooks_deliver(fresh: Host, tmp_path: Path) -> 
         assert chat.wait("/hooks/1", 2)[1] == {
             "text": "camera:camera is EXITED on alpha (signal 9)"
         }
-    fresh.alice.post("processes/crash/start")
+        fresh.alice.post("processes/crash/start")
+        wait_for(lambda: "crash is down: crash:crash " in str(chat.bodies("/hooks/alarms")))
     wait_for(lambda: "Subject: Supvisors: RAISED\n\n" in mails.read_text())
 
 
@@ -171,8 +177,11 @@ def test_documented_reverse_proxy_configurations_work(
 
 @pytest.mark.needs("curl", "prometheus")
 def test_prometheus_scrapes_metrics_raises_alerts_and_runs_the_dashboard_queries(
-    host: Host,
+    fresh: Host,
 ) -> None:
+    host = fresh
+    host.write(PROGRAMS + SHOP)
+    host.start()
     directory = host.supervisord.directory
     server = Caller(free_port())
     run_shell(host, "prometheus.md")
@@ -189,6 +198,7 @@ def test_prometheus_scrapes_metrics_raises_alerts_and_runs_the_dashboard_queries
     panels = json.loads((EXAMPLES / "grafana.json").read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel["targets"]]
     queries += re.findall(r"supvisors_\w+(?:{.*?})?", (EXAMPLES / "alerts.yml").read_text())
+    queries.remove("supvisors_application_unready_host")  # it needs a second host
 
     def found(query: str) -> Any:
         return server.get(f"query?query={quote(query)}").json["data"]["result"]

@@ -15,16 +15,19 @@ FIRED: Final = 'max by (%s) (max_over_time(ALERTS{alertstate="firing"}[15m]))'
 
 
 def check_queries(
-    directory: Path, series: Mapping[str, str], expected: Mapping[str, Sequence[str]]
+    directory: Path,
+    series: Mapping[str, str],
+    expected: Mapping[str, Sequence[str]],
+    minutes: int = 12,
 ) -> None:
-    """Assert that each query returns the value 1 for exactly these labels, after 12 minutes."""
+    """Assert that each query returns the value 1 for exactly these labels, after some minutes."""
     test = {
         "interval": "1m",
         "input_series": [{"series": name, "values": values} for name, values in series.items()],
         "promql_expr_test": [
             {
                 "expr": query,
-                "eval_time": "12m",
+                "eval_time": f"{minutes}m",
                 "exp_samples": [{"labels": each, "value": 1} for each in labels],
             }
             for query, labels in expected.items()

@@ -28,6 +28,7 @@ from supvisors.domain.model import (
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.selection import now_ms
+from supvisors.web.hooks.conditions import application_of, paused_applications
 from supvisors.web.routes.rest import compressed
 from supvisors.wire import HEADERS
 from supvisors.wire.sync.cluster import Cluster
@@ -35,6 +36,8 @@ from supvisors.wire.sync.cluster import Cluster
 MEDIA_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 #: Shorter than Prometheus's default scrape timeout of 10 s.
 AGENT_TIMEOUT_S: Final = 8.0
+#: The warnings that have an alert rule of their own. Their series exist even while they are 0.
+ALERTING_CODES: Final = ("supervisord_not_responding", "hook_failing", "update_failed")
 
 #: The labels and help text of each metric, by name without the prefix `supvisors_`.
 METRICS: Final = {
@@ -47,6 +50,12 @@ METRICS: Final = {
     "cluster_health": ("status", "1 for the current health status of the cluster, otherwise 0."),
     "is_master": ("", "1 if this host is the master, otherwise 0."),
     "warnings": ("", "Number of warnings that 'supvisors status' shows on this host."),
+    "warnings_by_code": (
+        "code",
+        "Number of warnings with each code, without those about paused applications.",
+    ),
+    "deployments": ("state", "Number of current or recent deployments in each state."),
+    "application_paused": ("application", "1 if the application is paused, otherwise 0."),
     "conflicts": ("", "Number of processes that run on more hosts than their rules allow."),
     "job_failed": (
         "process",
@@ -178,6 +187,23 @@ def _standby_samples(summary: ClusterSummary) -> Iterator[Sample]:
             yield "application_unready_host", 1, name, host["address"], host["reason"]
 
 
+def _operation_samples(summary: ClusterSummary) -> Iterator[Sample]:
+    """Yield the samples about pauses, warnings and deployments."""
+    paused = paused_applications(summary)
+    for name in summary.application_health:
+        yield "application_paused", name in paused, name
+
+    codes = Counter(dict.fromkeys(ALERTING_CODES, 0))
+    codes.update(
+        each["code"] for each in summary.warning_details if application_of(each) not in paused
+    )
+    yield from (("warnings_by_code", count, code) for code, count in codes.items())
+
+    states = Counter({"running": 0})
+    states.update(each["state"] for each in summary.deployments)
+    yield from (("deployments", count, state) for state, count in states.items())
+
+
 def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sample]:
     """Yield the cluster-wide samples."""
     yield "is_master", summary.master == summary.address
@@ -191,6 +217,7 @@ def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sampl
         yield "job_next_timestamp_seconds", job["next_ms"] / 1000, job["namespec"]
         yield "job_last_timestamp_seconds", job["ended_ms"] / 1000, job["namespec"]
     yield from _standby_samples(summary)
+    yield from _operation_samples(summary)
     if cluster.supvisors is not None:
         yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
     warned = {each["subject"] for each in summary.warning_details}
