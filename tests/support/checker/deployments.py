@@ -194,10 +194,12 @@ def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
         if each.start_s not in defects_s and not (is_optional and is_hopeless):
             return True
 
-    # A program has crashed by chance.
+    # A program has crashed by chance. The reversal may come before its `autorestart`.
     broken = {each.program for each in breakdowns}
     return any(
-        run.has_failed or run.lapses or any(at_s > deployment.began_s for at_s in run.respawns_s)
+        run.has_failed
+        or run.lapses
+        or any(at_s > deployment.began_s for at_s in (*run.crashes_s, *run.respawns_s))
         for run in runs
         if run.program not in broken
     )

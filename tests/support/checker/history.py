@@ -326,6 +326,7 @@ class Run:
             They are recorded only for programs with a check.
         health_restarts: each from the stop of an unhealthy process until the next spawn, if any.
         respawns_s: when supervisord spawned each process after the first.
+        crashes_s: when a process exited unexpectedly, even if `autorestart` was to follow.
     """
 
     program: str
@@ -341,6 +342,7 @@ class Run:
     lapses: list[Interval] = field(default_factory=list)
     health_restarts: list[Interval] = field(default_factory=list)
     respawns_s: list[float] = field(default_factory=list)
+    crashes_s: list[float] = field(default_factory=list)
 
     @property
     def has_failed(self) -> bool:
@@ -539,6 +541,11 @@ class SupervisordRecorder:
             run.lapses.append(Interval(at_s))
         elif run.passed_s == NEVER and health in FAILED_HEALTH:
             run.late_s = min(run.late_s, at_s)
+
+    def crashed(self, at_s: float, program: str) -> None:
+        """Record an unexpected exit, which need not end the run."""
+        if run := self._alive(program):
+            run.crashes_s.append(at_s)
 
     def stopped_unhealthy(self, at_s: float, program: str) -> None:
         """Record that supervisord has begun to stop a process because it is unhealthy."""

@@ -104,6 +104,10 @@ class HostRecorder:
         """Record the spawn with which a health restart ends."""
         self._runs.respawned_unhealthy(self._scheduler.now_s, ":".join(key))
 
+    def crashed(self, key: Key) -> None:
+        """Record an unexpected exit, before its state change."""
+        self._runs.crashed(self._scheduler.now_s, ":".join(key))
+
     def changed(self, key: Key, state: ProcessState, origin: Origin, ending: Ending | None) -> None:
         """Record a state change.
 

@@ -425,6 +425,8 @@ class Supervisord:
             self._later(key, float(program.failures), lambda: self._spawn(key))
 
     def _end(self, key: Key, expected: bool) -> None:
+        if not expected:
+            self._recorder.crashed(key)
         autorestarts = self._starts_again(key, expected)
         again = self.runs.exited(":".join(key), is_expected=expected, autorestarts=autorestarts)
         facts = ExitFacts(code=0 if expected else 3)
