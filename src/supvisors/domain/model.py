@@ -102,6 +102,9 @@ AGENT_GROUP: Final = "supvisors"
 
 #: Maximum length of a process's cause, reason or error, in characters. Longer texts are truncated.
 TEXT_LENGTH_MAX: Final = 1_000
+#: The event number that a supervisord leaves out if the last events of its predecessor may be lost.
+#: See `supervision/event_marker.py`.
+SKIPPED_EVENT: Final = 1
 
 #: Maximum number of digits of a process index. A longer numeric suffix is not treated as an index.
 INDEX_DIGITS_MAX: Final = 9

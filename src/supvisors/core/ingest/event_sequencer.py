@@ -23,7 +23,7 @@ from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory,
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
-from supvisors.domain.model import AddressState, ProcessEvent, ProcessFacts
+from supvisors.domain.model import SKIPPED_EVENT, AddressState, ProcessEvent, ProcessFacts
 from supvisors.domain.runs import Origin, Phase
 
 #: The timeout for a response, for which the peer has to read its disk.
@@ -264,7 +264,10 @@ class EventSequencer:
 
         before = incarnation.published
         was_unsure = source.unsure is not None
-        self._merge_incarnations(source, history.incarnations)
+        self._merge_incarnations(source, history.incarnations, is_from_origin=peer is address)
+        if peer is address and _has_skipped_first(incarnation, history):
+            # Asking every peer for it would delay the host's events after each power cut.
+            self._announce_gap(address, incarnation, SKIPPED_EVENT)
         self._publish_recovered(address, source, incarnation, history.events)
         if incarnation.published > before or (was_unsure and source.unsure is None):
             source.helper = peer.name
@@ -401,36 +404,45 @@ class EventSequencer:
             found = [source.nearest] if source.nearest is not None else []
             if incarnation is source.incarnations[-1]:
                 found += source.held.keys()
-            last = min(found, default=incarnation.known + 1) - 1
-
-            self._outbox.note(
-                "process events were lost; no host has a copy",
-                ("address", address.name),
-                ("first", incarnation.published + 1),
-                ("last", last),
-                level="warn",
-                code="events_lost",
-            )
-            self._outbox.emit(
-                EventGap(address.name, incarnation.boot, incarnation.published + 1, last)
-            )
-            incarnation.published = last
+            self._announce_gap(address, incarnation, min(found, default=incarnation.known + 1) - 1)
         source.reset_tries()
 
-    def _merge_incarnations(self, source: _Source, incarnations: Sequence[tuple[str, int]]) -> None:
+    def _announce_gap(self, address: Address, incarnation: _Incarnation, last: int) -> None:
+        self._outbox.note(
+            "process events were lost; no host has a copy",
+            ("address", address.name),
+            ("first", incarnation.published + 1),
+            ("last", last),
+            level="warn",
+            code="events_lost",
+        )
+        self._outbox.emit(EventGap(address.name, incarnation.boot, incarnation.published + 1, last))
+        incarnation.published = last
+
+    def _merge_incarnations(
+        self, source: _Source, incarnations: Sequence[tuple[str, int]], *, is_from_origin: bool
+    ) -> None:
         """Use a peer's list of a supervisord's runs to find out which events are missing.
 
         The list gives the last event number of the run `source.unsure`, and the runs that followed.
+
+        Args:
+            is_from_origin: the peer is the host of that supervisord.
         """
         boots = [boot for boot, _ in incarnations]
         if source.unsure is None or source.unsure.boot not in boots:
             return
 
         last = source.unsure
-        source.unsure = None
         followed = boots.index(last.boot)
         last.known = max(last.known, incarnations[followed][1])
 
+        # After a reboot, a peer that has not reached the new run may lack the same last events.
+        has_rebooted = last is not source.incarnations[-1]
+        if has_rebooted and not followed and not is_from_origin:
+            return
+
+        source.unsure = None
         later = [
             _Incarnation(boot, 0, number) for boot, number in reversed(incarnations[:followed])
         ]
@@ -484,3 +496,10 @@ class EventSequencer:
             incarnation.published += 1
             self._outbox.emit(event)
         source.held = {n: event for n, event in source.held.items() if n > incarnation.published}
+
+
+def _has_skipped_first(incarnation: _Incarnation, history: EventHistory) -> bool:
+    """Return whether the events of a run begin directly after `SKIPPED_EVENT`."""
+    if incarnation.published or not history.events:
+        return False
+    return history.events[0].number == SKIPPED_EVENT + 1

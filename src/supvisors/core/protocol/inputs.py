@@ -141,7 +141,7 @@ class ProcessChanged:
         exit: how the process exited, if this event is an exit.
         cause, restarts, again: `why` and the others of `ProcessInfo`, after the change.
         number: the number by which clients identify the event. It counts only the process events of
-            this boot, from 1 and without gaps.
+            this boot, from 1 and without gaps other than `SKIPPED_EVENT`.
         report: the program's report, if it has changed.
     """
 

@@ -37,7 +37,7 @@ class Publish:
 
     Attributes:
         source: for a process event, its address, the boot ID of its supervisord, and its event
-            number, which counts from 1 without gaps. It is the same on every agent and survives
+            number, which counts that boot's events. It is the same on every agent and survives
             agent restarts.
         facts: additional details of a process event or process status.
         gone: the process or application no longer exists, and this is its last status.

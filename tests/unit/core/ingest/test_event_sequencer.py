@@ -187,6 +187,34 @@ def test_events_of_many_missed_incarnations_are_all_published() -> None:
     assert events_seen == [("beta", f"b{n}", 1) for n in range(1, 10)]
 
 
+def reboot(cluster: Stage, last_number: int) -> None:
+    """Deliver the snapshot of a new supervisord of beta."""
+    tap = cluster.peers["beta"].tap
+    tap.boot = "b2"
+    tap.seq = 0
+    tap.number = last_number
+    load(cluster)
+
+
+def test_number_that_a_new_supervisord_has_skipped_is_announced_without_asking_others() -> None:
+    cluster = stage("beta", "gamma")
+    reboot(cluster, 3)
+    answer(cluster, incarnations=(("b2", 3), ("b1", 0)))
+    outputs = answer(cluster, 2, 3)
+    assert of(EventGap, outputs) == [EventGap("beta", "b2", 1, 1)]
+    assert (numbers(outputs), asked(outputs)) == ([2, 3], [])
+
+
+def test_peer_that_is_behind_too_does_not_decide_where_the_run_before_a_reboot_ended() -> None:
+    cluster = stage("beta", "gamma")
+    reboot(cluster, 0)
+    cluster.seconds(int(TIMEOUT_S) + 1)
+    assert asked(cluster.outputs)[-1] == ("gamma", "beta", "b1", 0)
+    assert asked(answer(cluster, incarnations=(("b1", 0),))) == [("beta", "beta", "b1", 0)]
+    outputs = answer(cluster, 1, 2, incarnations=(("b1", 2),))
+    assert (numbers(outputs), asked(outputs)) == ([1, 2], [])
+
+
 def test_last_events_of_a_lost_host_are_fetched_from_other_peers() -> None:
     cluster = stage("beta", "gamma")
     cluster.handle_input(changed(cluster.peers["beta"], "web", S.RUNNING))
