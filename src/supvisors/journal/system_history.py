@@ -79,6 +79,12 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
         "no host has a copy",
         is_failure=True,
     ),
+    "events_unconfirmed": _Template(
+        "address",
+        "{address}",
+        "events may be missing",
+        "its previous supervisord ended before they were known to be stored",
+    ),
     "master_changed": _Template("master", "{master}", "became the master"),
     "cluster_state_changed": _Template("supvisors", "", "{from} → {to}", "{because}"),
     "agent_paused": _Template(

@@ -222,17 +222,18 @@ def test_event_of_an_unknown_process_adds_the_process_with_a_warning() -> None:
 def test_new_snapshot_publishes_only_the_changed_statuses() -> None:
     source = tap(web="RUNNING", db="STOPPED", log="EXITED")
     core = started(source)
+    source.change("shop", "db", S.STARTING)
     source.change("shop", "db", S.RUNNING, wall_ns=2_000_000_000)
     del source.known["shop", "log"]
 
-    outputs = core.handle(1.0, source.loaded(lost=(1, 1)))
+    outputs = core.handle(1.0, source.loaded(lost=(1, 2)))
     assert bodies(outputs) == [
         ProcessStatus("shop", "db", S.RUNNING, True, 2, ("alpha",)),
         ProcessStatus("shop", "log", S.UNKNOWN),
     ]
     assert [(entry.level, entry.code, dict(entry.facts)) for entry in notes(outputs)] == [
-        ("warn", "events_lost", {"address": "alpha", "first": 1, "last": 1}),
-        ("info", "", {"address": "alpha", "boot": "b1", "seq": 1, "processes": 2, "changed": 2}),
+        ("warn", "events_lost", {"address": "alpha", "first": 1, "last": 2}),
+        ("info", "", {"address": "alpha", "boot": "b1", "seq": 2, "processes": 2, "changed": 2}),
     ]
 
 

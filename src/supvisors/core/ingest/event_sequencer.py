@@ -395,7 +395,9 @@ class EventSequencer:
         elif source.gone_until_s is None:
             source.gone_until_s = self._clock.now + RETURN_S
         is_awaited = source.gone_until_s is not None and self._clock.now < source.gone_until_s
-        return is_awaited and incarnation.published < incarnation.known
+        # The host may have become silent again before it reported where its previous run ended.
+        has_rebooted = incarnation is not source.incarnations[-1]
+        return is_awaited and (has_rebooted or incarnation.published < incarnation.known)
 
     def _skip_gap(self, address: Address, source: _Source, incarnation: _Incarnation) -> None:
         if source.unsure is incarnation:
@@ -408,14 +410,22 @@ class EventSequencer:
         source.reset_tries()
 
     def _announce_gap(self, address: Address, incarnation: _Incarnation, last: int) -> None:
-        self._outbox.note(
-            "process events were lost; no host has a copy",
-            ("address", address.name),
-            ("first", incarnation.published + 1),
-            ("last", last),
-            level="warn",
-            code="events_lost",
-        )
+        if last == SKIPPED_EVENT:
+            self._outbox.note(
+                "process events may have been lost before supervisord restarted",
+                ("address", address.name),
+                level="warn",
+                code="events_unconfirmed",
+            )
+        else:
+            self._outbox.note(
+                "process events were lost; no host has a copy",
+                ("address", address.name),
+                ("first", incarnation.published + 1),
+                ("last", last),
+                level="warn",
+                code="events_lost",
+            )
         self._outbox.emit(EventGap(address.name, incarnation.boot, incarnation.published + 1, last))
         incarnation.published = last
 

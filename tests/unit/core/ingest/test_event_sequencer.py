@@ -215,6 +215,16 @@ def test_peer_that_is_behind_too_does_not_decide_where_the_run_before_a_reboot_e
     assert (numbers(outputs), asked(outputs)) == ([1, 2], [])
 
 
+def test_last_events_before_a_reboot_are_fetched_after_the_host_was_silent_again() -> None:
+    cluster = stage("beta")
+    reboot(cluster, 0)
+    cluster.peers["beta"].heartbeats = False
+    cluster.seconds(20)
+    cluster.peers["beta"].heartbeats = True
+    cluster.seconds(2)
+    assert asked(load(cluster)) == [("beta", "beta", "b1", 0)]
+
+
 def test_last_events_of_a_lost_host_are_fetched_from_other_peers() -> None:
     cluster = stage("beta", "gamma")
     cluster.handle_input(changed(cluster.peers["beta"], "web", S.RUNNING))
