@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import sys
+import tomllib
 from contextlib import closing
 from pathlib import Path
 
@@ -15,6 +17,7 @@ from tests.support.client.harness import BODIES, Publisher
 from tests.support.client.java import SOURCE, main_class
 from tests.support.client.program import running
 from tests.support.docs.pages import BLOCK
+from tests.support.ports import free_port
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.slow
@@ -34,6 +37,24 @@ POM = """
     <plugin><artifactId>maven-dependency-plugin</artifactId><version>3.8.1</version></plugin>
   </plugins></build>
 </project>
+"""
+
+#: Uses the other parts of the Python client. Its argument is a URL at which nothing listens.
+LIGHT_CLIENT = """
+import asyncio, importlib.metadata, sys
+from supvisors.client import *
+from supvisors.client.commands import CommandFailed, Commands
+
+installed = {each.name for each in importlib.metadata.distributions()} - {"pip", "setuptools"}
+assert installed == {"supvisors-ng", "pyzmq", "msgspec"}, installed
+
+for target, cause in ((sys.argv[1], "refused"), ("supervisord.conf", "pip install supervisor")):
+    try:
+        asyncio.run(Commands(target).get_all_process_info())
+    except CommandFailed as error:
+        assert error.fault == "UNAVAILABLE" and cause in str(error), error
+    else:
+        sys.exit(f"{target} has responded")
 """
 
 
@@ -70,6 +91,7 @@ def test_python_page_installs_the_client_in_an_empty_project(tmp_path: Path) -> 
     with closing(Publisher()) as publisher:
         program = first_block(page, "python").replace("65002", str(publisher.port))
         assert_prints_an_event(publisher, f"{tmp_path}/.venv/bin/python", "-Iuc", program)
+    run(f"{tmp_path}/.venv/bin/python", "-Ic", LIGHT_CLIENT, f"http://127.0.0.1:{free_port()}")
 
 
 @pytest.mark.needs("java")
@@ -93,3 +115,9 @@ def test_java_page_installs_the_client_for_an_empty_maven_project(tmp_path: Path
         shell("mvn --batch-mode --quiet compile dependency:copy-dependencies", project, options)
         class_path = f"{project}/target/classes:{project}/target/dependency/*"
         assert_prints_an_event(publisher, "java", "-cp", class_path, "Block")
+
+
+def test_python_page_installs_the_versions_that_the_package_requires() -> None:
+    required = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    words = shlex.split(first_block("python-client.md", "sh"))
+    assert len(set(words) & set(required)) == 2

@@ -11,9 +11,11 @@ import os
 import ssl
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from importlib.util import find_spec
 from typing import Final, Self, TypeVar
 
-from supvisors.client.commands.transports import CommandFailed, HttpClient, XmlRpcClient
+from supvisors.api.control_socket import UNAVAILABLE
+from supvisors.client.commands.transports import CommandFailed, HttpClient
 from supvisors.client.methods import AsyncCommandMethods, CommandMethods
 
 __all__ = ["CommandFailed", "Commands"]
@@ -38,7 +40,7 @@ class Commands(AsyncCommandMethods):
 
     Raises:
         ValueError: a token is given without a URL.
-        CommandFailed: the configuration cannot be read.
+        CommandFailed: the configuration cannot be read, or Supervisor is not installed to read it.
     """
 
     def __init__(
@@ -55,7 +57,7 @@ class Commands(AsyncCommandMethods):
                 "token requires the URL of the HTTP server. Hint: pass a URL or omit token"
             )
         else:
-            self._client = XmlRpcClient(None if target is None else os.fspath(target))
+            self._client = _xml_rpc_client(None if target is None else os.fspath(target))
         self._threads = ThreadPoolExecutor(CALLS_AT_A_TIME, "supvisors-commands")
 
     async def __aenter__(self) -> Self:
@@ -66,3 +68,17 @@ class Commands(AsyncCommandMethods):
 
     async def _run(self, call: Callable[[CommandMethods], _T]) -> _T:
         return await asyncio.get_running_loop().run_in_executor(self._threads, call, self._client)
+
+
+def _xml_rpc_client(conf: str | None) -> CommandMethods:
+    if find_spec("supervisor") is None:
+        raise CommandFailed(
+            UNAVAILABLE,
+            "cannot read supervisord's configuration, because Supervisor is not installed. "
+            "Hint: pass the URL of the HTTP server, or run 'pip install supervisor'",
+        )
+
+    # Imported here, so that the HTTP transport works without Supervisor.
+    from supvisors.client.commands.xml_rpc import XmlRpcClient
+
+    return XmlRpcClient(conf)

@@ -1,4 +1,4 @@
-"""Blocking transports for commands: HTTP, and XML-RPC through supervisord.
+"""The blocking HTTP transport for commands, and the parts that it shares with `xml_rpc.py`.
 
 A token is sent only to the given URL. Redirects are not followed, and no proxy is used.
 """
@@ -13,16 +13,10 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Any, Final
 from urllib.parse import quote, urlencode, urlsplit
-from xmlrpc.client import Fault
-
-from supervisor.xmlrpc import getFaultDescription
 
 from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.api.table import SPECS, CommandSpec
-from supvisors.client import conf_file, supervisord
-from supvisors.client.errors import CommandError
 from supvisors.client.methods import CommandMethods
-from supvisors.client.server_url import is_url
 
 #: Longer than the times for which the server waits for its agent, for a query and for an action.
 QUERY_TIMEOUT_S: Final = 30.0
@@ -62,7 +56,7 @@ class HttpClient(CommandMethods):
         path, body = _request(spec, params)
         fault = UNAVAILABLE
         try:
-            with closing(self._connect(_timeout_s(spec))) as connection:
+            with closing(self._connect(call_timeout_s(spec))) as connection:
                 connection.connect()
                 fault = "NO_ANSWER"
                 connection.request(
@@ -80,35 +74,13 @@ class HttpClient(CommandMethods):
         return _result(spec, status, response_body)
 
 
-class XmlRpcClient(CommandMethods):
-    """Sends commands to the supervisord of a configuration file."""
-
-    def __init__(self, conf: str | None) -> None:
-        try:
-            if conf is None or not is_url(conf):
-                conf = conf_file.find(conf, option="the parameter 'target'")
-            self._agent = supervisord.AgentClient(supervisord.find_server(conf), _warn)
-        except CommandError as error:
-            raise CommandFailed(UNAVAILABLE, str(error)) from error
-
-    def _call(self, name: str, *params: Any, is_slow: bool = False) -> Any:
-        try:
-            return self._agent.with_timeout(_timeout_s(SPECS[name]))._call(name, *params)
-        except CommandError as error:
-            cause = error.__cause__
-            is_unsent = isinstance(
-                cause, FileNotFoundError | ConnectionRefusedError | PermissionError
-            )
-            fault = UNAVAILABLE if is_unsent else "NO_ANSWER"
-            fault = getFaultDescription(cause.faultCode) if isinstance(cause, Fault) else fault
-            raise CommandFailed(fault, str(error)) from error
-
-
-def _warn(text: str) -> None:
+def warn(text: str) -> None:
+    """Pass a warning of the server on to the calling program."""
     warnings.warn(text, RuntimeWarning, stacklevel=2)
 
 
-def _timeout_s(spec: CommandSpec) -> float:
+def call_timeout_s(spec: CommandSpec) -> float:
+    """Return how long to wait for the response to a command."""
     return ACTION_TIMEOUT_S if spec.is_mutating else QUERY_TIMEOUT_S
 
 
@@ -135,7 +107,7 @@ def _result(spec: CommandSpec, status: int, response_body: Any) -> Any:
         case {"fault": str(fault), "detail": str(detail)}:
             raise CommandFailed(fault, detail)
         case {"saved": False, "detail": str(detail)}:
-            _warn(detail)
+            warn(detail)
     if status not in (200, 202):
         text = (
             f"the response (HTTP status {status}) did not come from Supvisors. Hint: check the URL"
