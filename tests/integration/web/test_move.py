@@ -11,6 +11,7 @@ import pytest
 
 from supvisors.web.feed.messages import parse_id
 from supvisors.web.feed.place import MARKS_MAX, Place
+from supvisors.wire.dialect2 import LOST_SUFFIX, Boot
 from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.web.harness import Host, until
 
@@ -42,6 +43,14 @@ def changes(messages: list[Any]) -> list[tuple[str, int]]:
     return [(body["address"], body["state"]) for body in bodies]
 
 
+def first_message_without_other_hosts(host: Host, last: str) -> Any:
+    """Resume with only the latest host's event number, as if the ID had no room for the others."""
+    exact = parse_id(last)
+    partial = exact._replace(place=exact.place._replace(marks=exact.place.marks[:1]))
+    with host.alice.stream(f"events?header=event&after={partial}") as messages:
+        return next(messages)["event"]
+
+
 @pytest.mark.slow
 def test_stream_reports_a_frozen_agent_and_resumes_on_another_host(
     hosts: tuple[LiveCluster, Host, Host],
@@ -70,6 +79,7 @@ def test_stream_reports_a_frozen_agent_and_resumes_on_another_host(
             received = until(messages, "event", name="mark", address="alpha", state=20)
         assert changes(received) == [("alpha", 10), ("alpha", 20)]
 
+    assert first_message_without_other_hosts(beta, last) == "gap"
     foreign = parse_id(last)._replace(place=Place("abc").after(("alpha", "other", 1), 1))
     beta.alice.get(f"events?after={foreign}").assert_error(400, "another cluster")
 
@@ -86,7 +96,7 @@ def test_message_id_stays_short_and_covers_the_latest_hosts() -> None:
     for source in sources:
         place = place.after(source, 1_700_000_000_000)
     text = f"0123456789-100000~0123456789abcdef-1000000~{place}"
-    assert len(text) < 200
+    assert len(text) < 1100
     assert list(filter(parse_id(text).place.includes, sources)) == sources[-MARKS_MAX:]
 
 
@@ -97,3 +107,19 @@ def test_place_of_a_client_does_not_fall_back_to_that_of_a_server_that_is_behind
     assert merged.includes(("alpha", "a", 55))
     assert merged.includes(("beta", "b", 7))
     assert not merged.includes(("alpha", "a", 56))
+
+
+@pytest.mark.parametrize(("count", "is_exact"), [(9, True), (32, True), (33, False), (99, False)])
+def test_id_is_exact_for_32_hosts_even_if_each_was_lost_once(count: int, is_exact: bool) -> None:
+    hosts = [f"host{number}" for number in range(count)]
+    addresses = [*(host + LOST_SUFFIX for host in hosts), *hosts]
+    place = Place("c")
+    for address in addresses:
+        place = place.after((address, "boot", 7), 1)
+    boots = {address: [Boot("boot", 9, 1, 1)] for address in addresses}
+    assert parse_id(f"0-0~j-1~{place}").place.is_exact_in(boots, hosts) is is_exact
+
+
+def test_id_is_exact_without_a_host_that_was_removed() -> None:
+    boots = {address: [Boot("boot", 9, 1, 1)] for address in ("alpha", "removed")}
+    assert Place("c").after(("alpha", "boot", 7), 1).is_exact_in(boots, ["alpha"])

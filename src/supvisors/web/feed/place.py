@@ -1,18 +1,20 @@
 """The part of a message ID with which a client resumes on another host.
 
-The event numbers of all hosts would make an ID too long, so it has those of the `MARKS_MAX` hosts
-with the latest events. The place in the events of any other host follows from the time.
+The event numbers of all hosts of a large cluster would make an ID too long, so it has at most
+`MARKS_MAX`, from the hosts with the latest events. The place in the events of any other host is
+estimated from the time, and the client receives a gap.
 """
 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Final, NamedTuple
 
-from supvisors.wire.dialect2 import Boots, Source
+from supvisors.wire.dialect2 import LOST_SUFFIX, Boots, Source
 
-MARKS_MAX: Final = 8
+#: Enough for 32 hosts, because the records of a host's lost processes are numbered separately.
+MARKS_MAX: Final = 64
 #: How much earlier than the previous host this host may have published an event, by their clocks.
 MARGIN_MS: Final = 2000
 #: A mark is a hash of an address, a hash of a boot ID, and a hexadecimal event number.
@@ -74,8 +76,23 @@ class Place(NamedTuple):
         """Return whether a mark covers this event."""
         return self._number_in(_run_hash(*source[:2])) >= source[2]
 
-    def has_address(self, address: str) -> bool:
-        """Return whether a mark refers to this host."""
+    def is_exact_in(self, boots: Boots, hosts: Container[str]) -> bool:
+        """Return whether the marks show which events of another journal the client has.
+
+        Args:
+            boots: the index of that journal, which can also have hosts that were removed.
+            hosts: the hosts of the cluster.
+        """
+        unmarked = boots.keys() - {address for address, _, _ in self.sources_in(boots)}
+        # In a large cluster, the marks of other hosts have displaced theirs.
+        if unmarked and len(self.marks) == MARKS_MAX:
+            return False
+
+        # The ID lacks a host, or has a run of it that this journal does not know.
+        names = (name for name in unmarked if not name.endswith(LOST_SUFFIX))
+        return bool(self.t) and not any(name in hosts or self._has_address(name) for name in names)
+
+    def _has_address(self, address: str) -> bool:
         prefix = _address_hash(address)
         return any(mark.startswith(prefix) for mark in self.marks)
 

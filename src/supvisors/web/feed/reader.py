@@ -134,7 +134,11 @@ class FeedReader:
                 state = []
 
         assert replay.position is not None, "a replay that is over knows its place"
-        self._position = StreamId(head.stream, head.number, *replay.position[2:])
+        # A replay from a time has no marks for the hosts that have been quiet since.
+        place = replay.position.place.merged(head.place, is_new=False)
+        self._position = replay.position._replace(
+            stream=head.stream, number=head.number, place=place
+        )
         yield [HEARTBEAT.at(self._position)]
 
     async def _current_state(self) -> list[StreamMessage]:

@@ -15,7 +15,7 @@ from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_of
 from supvisors.web.feed.place import MARGIN_MS
 from supvisors.web.problems import HttpError
-from supvisors.wire.dialect2 import LOST_SUFFIX, Boots, Source
+from supvisors.wire.dialect2 import Boots, Source
 from supvisors.wire.sync.outputs import Event, Gap, Lost, Missed, Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import MOVING, Cursor
@@ -86,9 +86,7 @@ class JournalReplay:
     def _recognise(self, boots: Boots) -> list[Source]:
         sources = list(self._place.sources_in(boots))
         self._marked = {source[0] for source in sources}
-        # A run that this journal does not know may have had further events.
-        others = (name for name in boots.keys() - self._marked if not name.endswith(LOST_SUFFIX))
-        self._is_uncertain = not self._place.t or any(map(self._place.has_address, others))
+        self._is_uncertain = not self._place.is_exact_in(boots, self._feed.cluster.addresses)
         return sources
 
     def _is_over(self) -> bool:
