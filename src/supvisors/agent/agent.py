@@ -82,7 +82,7 @@ from supvisors.core.view import ProcessExplanation
 from supvisors.daemon.file_limit import near_limits
 from supvisors.daemon.log import Log
 from supvisors.daemon.receive_guard import ReceiveGuard
-from supvisors.domain.model import ProcessInfo, ProcessState, Topology
+from supvisors.domain.model import PRESENT_STATES, ProcessInfo, ProcessState, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.domain.sections import GroupSections
@@ -94,6 +94,7 @@ from supvisors.storage.record_file import ALARMS
 from supvisors.storage.roster_file import with_directors, with_roster
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableWriter
+from supvisors.supervision import event_marker
 from supvisors.supervision.fence_guard import renew_guards
 
 if TYPE_CHECKING:
@@ -334,6 +335,8 @@ class Agent:
         self._records.close()
         self._alarm_saver.close()
         self._events.close()
+        if self._has_all_events() and self._events.is_flushed:
+            self._mark_events_complete()
         self._zmq_context.term()
         self._control_socket.close()
 
@@ -725,6 +728,29 @@ class Agent:
             if self._orphan_probe_server is not None:
                 self._orphan_probe_server.close(hands_over=not with_supervisord)
             self._exit_status.set_result(0 if self._orphan_keeper is None else EXIT_GONE)
+
+    def _has_all_events(self) -> bool:
+        """Return whether supervisord is exiting, and only the exit of this agent is to come."""
+        is_orderly = self._exit_status.done() and self._exit_status.result() == 0
+        if not (is_orderly and self._core.is_shutting_down):
+            return False
+
+        # An operator may have stopped the agent just before the shutdown.
+        alive = [info.pid for info in self._local_infos() if info.state in PRESENT_STATES]
+        return self._is_last_to_stop and alive == [os.getpid()]
+
+    def _mark_events_complete(self) -> None:
+        state_dir = self._config.settings.state_dir
+        assert state_dir is not None, "the journal is in it"
+        try:
+            event_marker.mark_complete(state_dir)
+        except OSError as error:
+            self._log.write(
+                "warn",
+                "cannot record the orderly shutdown, so clients may be notified of lost events. "
+                "Hint: check the disk of state_dir",
+                [("why", error)],
+            )
 
     def handle_supervisord_death(self) -> None:
         """Watch the programs that a dead supervisord has left running, until they exit."""

@@ -7,6 +7,7 @@ and binding the ports. The constructor of `Agent` then receives adapters that ar
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import secrets
 
@@ -52,6 +53,7 @@ from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.daemon.receive_guard import ReceiveGuard, reserve_timer_signal
 from supvisors.storage.saved_records import SavedRecords
+from supvisors.supervision import event_marker
 
 #: The delay between binding the event port and publishing the first event. It lets subscribers that
 #: were waiting for the port connect in time to receive the state INITIALIZATION.
@@ -172,12 +174,11 @@ async def _build(
     zmq_context = zmq.Context()
     raise_resource_limits(settings, hello, zmq_context, keys)
 
-    name = settings.local.name
     incarnation = secrets.token_hex(8)
     liveness = LivenessMonitor(settings, hello.probe_secret, link, inbox.on_peer_input, log)
     core = Core(
         [entry.name for entry in roster],
-        name,
+        settings.local.name,
         _core_options(settings, hello),
         incarnation=incarnation,
         digests=dataclasses.replace(_digests(settings), rules=file_rules.digest),
@@ -187,6 +188,7 @@ async def _build(
         why_not_hosts=rules.why_not_hosts,
         probe_secret=liveness.secret,
     )
+    _open_event_marker(settings)
     events = await open_events(settings, hello, keys, log)
     events.hold()
 
@@ -218,7 +220,7 @@ async def _build(
         records=records,
         rules=rules,
         events=events,
-        peers=PeerBus(name, engine, event_store, local_agent, liveness),
+        peers=PeerBus(settings.local.name, engine, event_store, local_agent, liveness),
         event_store=event_store,
         zmq_context=zmq_context,
         guard=guard,
@@ -227,6 +229,13 @@ async def _build(
         log=log,
         exit_status=exit_status,
     )
+
+
+def _open_event_marker(settings: Settings) -> None:
+    """Create the marker in a new `state_dir`. In an existing one, the plugin has opened it."""
+    if settings.state_dir is not None:
+        with contextlib.suppress(OSError):  # the journal reports a faulty disk
+            event_marker.mark_open(settings.state_dir)
 
 
 def _start_receive_guard(config: CurrentConfig) -> ReceiveGuard:

@@ -150,6 +150,9 @@ class Assembly:
         )
 
         self._guard.wrap(self.runs.begin, None)(supervisord, wakeups)
+        is_reload = self._listener is not None
+        if not is_reload and not self._guard.wrap(self.runs.files.open_event_marker, False)():
+            self._tap.ring.skip_event()
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._guard.wrap(self._inherit_probe_endpoint, None)()
         self._tap.begin(wakeups)

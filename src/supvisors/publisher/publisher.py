@@ -247,6 +247,17 @@ class Publisher:
         """
         self._sources.advance(source)
 
+    def announce_gap(self, source: Source) -> None:
+        """Notify the clients at once that the events up to `source` will not be published.
+
+        If they were a supervisord's last ones, the next heartbeat would show only its successor.
+        """
+        address, boot, number = source
+        frames = encode_heartbeat(self._positions({address: (boot, number)}))
+        for port in self.ports:
+            if port.wants(HEARTBEAT_TOPIC):
+                port.send(frames)
+
     def heartbeat(self) -> None:
         """Send a heartbeat with the current positions, and run the ports' periodic work."""
         frames: list[bytes] = []

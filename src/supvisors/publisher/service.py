@@ -150,8 +150,12 @@ class EventService:
             return
         self.availability.track(output)
         match output:
-            case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
+            case EventsBegin(address, boot, number):
                 self._skip_to((address, boot, number))
+            case EventGap(address, boot, _, number):
+                self._skip_to((address, boot, number))
+                self._publisher.announce_gap((address, boot, number))
+                self._drain_soon()
             case Publish():
                 self._publish(output)
             case PublishRemoval(body):
@@ -266,6 +270,11 @@ class EventService:
             recall(self._journal, query, respond)
         else:
             respond(self._ring.read(query))
+
+    @property
+    def is_flushed(self) -> bool:
+        """Whether there is a journal, and it has committed the latest event."""
+        return self._journal is not None and self._journal.safe[1] == self._journal.last
 
     def journal_counts(self) -> tuple[int, int, int] | None:
         """Return the journal's size in bytes, last record number and lost event count, or None."""

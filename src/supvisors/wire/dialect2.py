@@ -24,7 +24,7 @@ Identity = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9_-]{1,32}$")]
 Version = Annotated[int, msgspec.Meta(ge=VERSION, le=VERSION)]
 
 #: The unique ID of a process event, which is the same on every publisher: the address, the boot ID
-#: of its supervisord, and a number that counts the events of that boot from 1, without gaps.
+#: of its supervisord, and a number that counts the events of that boot from 1. A gap means a loss.
 SourceId = tuple[str, str, Number]
 #: The same for values that need no validation.
 Source = tuple[str, str, int]

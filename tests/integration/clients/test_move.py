@@ -82,3 +82,6 @@ def test_clients_report_a_frozen_agent_and_resume_on_another_host(
         assert (len(log.ids), log.gaps, log.missed) == (len(set(log.ids)), [], [])
     hosts.received["beta"].wait("address", address_name="alpha", statename="SILENT")
     assert hosts.received["beta"].bodies("event", name="mark", state=200) == []  # dialect 1
+
+    hosts.start("alpha")
+    followers.wait(lambda: all(len(log.missed) == 1 for log in logs), "a notice of the power cut")

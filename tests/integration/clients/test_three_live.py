@@ -109,6 +109,48 @@ def test_clients_recover_all_events_when_the_agent_is_killed(host: LiveHost, mak
     assert [received.gaps for received in followers.received()] == [[], [], []]
 
 
+def missed_after_start(host: LiveHost, followers: Followers) -> list[list[int]]:
+    """Start supervisord, and return each client's missed numbers once it has the new events."""
+    logs = followers.received()
+    count = logs[0].names.count("mark:mark") + 4
+    host.start()
+    host.rpc().supervisor.startProcess("mark")
+    host.rpc().supervisor.stopProcess("mark")
+    followers.wait(lambda: all(log.names.count("mark:mark") == count for log in logs), "a run")
+    return [[number for *_, number in log.missed] for log in logs]
+
+
+def test_clients_report_a_loss_only_if_supervisord_ended_without_its_agent(
+    host: LiveHost, make: Make
+) -> None:
+    program = "[program:mark]\ncommand = sleep 1000\nautostart = false\nstartsecs = 0\n"
+    host.write(program, section(host))
+    host.start()
+    followers = make(host.event_port)
+    followers.start()
+
+    agent = host.agent_pid()
+    host.rpc().supervisor.restart()
+    wait_for(lambda: agent not in host.processes(), "the reload")
+    host.wait_ready()
+    host.stop()
+    assert missed_after_start(host, followers) == [[]] * 3
+
+    host.kill()
+    wait_for(lambda: not host.processes(), "the agent exits")
+    assert missed_after_start(host, followers) == [[1]] * 3
+
+    host.rpc().supervisor.stopProcess("supvisors")
+    host.stop()
+    assert missed_after_start(host, followers) == [[1, 1]] * 3
+
+    host.rpc().supervisor.stopProcess("supvisors")
+    host.rpc().supervisor.startProcess("supvisors")
+    host.wait_ready()
+    host.stop()
+    assert missed_after_start(host, followers) == [[1, 1]] * 3
+
+
 def test_clients_report_the_same_gaps_without_a_journal(host: LiveHost, make: Make) -> None:
     """The agent is killed while nothing happens; what happens then is lost for all of them."""
     host.write(PROGRAMS, section(host, "journal_max_mb = 0"))

@@ -20,7 +20,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.domain.model import ProcessState
+from supvisors.domain.model import SKIPPED_EVENT, ProcessState
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.runner.scale import SOAK_SCALE
 from tests.support.soak.processes import Id, Reader
@@ -154,7 +154,7 @@ class KillScenario:
         for boot in {boot for _, boot, _ in published}:
             numbers = [number for _, its, number in published if its == boot]
             missing = set(range(1, numbers[-1] + 1)) - set(numbers)
-            assert len(missing) <= 1, "but the record that supervisord stops, which is no event"
+            assert missing <= {SKIPPED_EVENT}
 
 
 @pytest.fixture(params=["stream", pytest.param("thread", marks=pytest.mark.long("soak"))])

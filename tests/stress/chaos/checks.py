@@ -13,6 +13,7 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
+from supvisors.domain.model import SKIPPED_EVENT
 from tests.stress.chaos.health import Usage
 from tests.stress.chaos.processes import Process
 
@@ -206,15 +207,12 @@ def _unreported_starts(client: ClientLog, seen: Observation) -> Iterator[str]:
     """
     reported = {(event.host, event.program, event.pid) for event in client.events}
     failed = Counter((each.host, each.program) for each in client.events if each.state == "BACKOFF")
-    missed = Counter(host for host, _, _ in client.missed)
+    missed = Counter(host for host, _, number in client.missed if number != SKIPPED_EVENT)
     for process in seen.processes:
         if (
             process.start_s < client.since_s
             or (process.host, process.program, process.pid) in reported
-            or any(
-                host == process.host and start_s - DELIVERY_S < process.start_s < end_s + DELIVERY_S
-                for host, start_s, end_s in seen.blackouts
-            )
+            or _is_announced_by_successor(process, client, seen)
         ):
             continue
         if process.exit is not None and failed[process.host, process.program] > 0:
@@ -226,6 +224,25 @@ def _unreported_starts(client: ClientLog, seen: Observation) -> Iterator[str]:
                 f"{client.name} received no event for {process.program}, which was started on "
                 f"{process.host} at {process.start_s:.2f} s (pid {process.pid})"
             )
+
+
+def _is_announced_by_successor(process: Process, client: ClientLog, seen: Observation) -> bool:
+    """Return whether a process's events were lost with a supervisord, and that was announced."""
+    is_in_blackout = any(
+        host == process.host and start_s - DELIVERY_S < process.start_s < end_s + DELIVERY_S
+        for host, start_s, end_s in seen.blackouts
+    )
+    # A notice from a supervisord that ran a process which had ended by then is about an older loss.
+    ended = {
+        (each.host, each.pid)
+        for each in seen.processes
+        if each.exit is not None and each.end_s < process.start_s - DELIVERY_S
+    }
+    earlier_boots = {each.boot for each in client.events if (each.host, each.pid) in ended}
+    return is_in_blackout and any(
+        host == process.host and number == SKIPPED_EVENT and boot not in earlier_boots
+        for host, boot, number in client.missed
+    )
 
 
 def _invented_starts(client: ClientLog, seen: Observation) -> Iterator[str]:

@@ -63,9 +63,10 @@ def with_status(**changes: Any) -> Observation:
     return replace(HEALTHY, statuses={"alpha": STATUS, "beta": STATUS | changes})
 
 
-def without_first_process(death_s: float) -> Observation:
+def without_first_process(death_s: float, *, is_announced: bool = True) -> Observation:
     blackouts = [Blackout("alpha", death_s, death_s)]
-    return replace(with_client(events=EVENTS[-1:]), blackouts=blackouts)
+    missed = {("alpha", "next boot", 1)} if is_announced else set()
+    return replace(with_client(events=EVENTS[-1:], missed=missed), blackouts=blackouts)
 
 
 DEFECTS: Final = {
@@ -96,6 +97,10 @@ DEFECTS: Final = {
         without_first_process(FIRST.start_s + DELIVERY_S),
         Check.EVENTS,
     ),
+    "a silent loss just before a power cut": (
+        without_first_process(FIRST.start_s + 0.1, is_announced=False),
+        Check.EVENTS,
+    ),
     "an invented start": (with_client(events=[*EVENTS, event(UNKNOWN, 2)]), Check.EVENTS),
     "a stale client": (with_client(hosts={DB: ("alpha",)}), Check.CLIENT_STATE),
     "a warning": (replace(HEALTHY, warnings={"alpha": ["any text"]}), Check.WARNINGS),
@@ -111,7 +116,7 @@ ACCEPTABLE: Final = {
     "a failed start, whose events have no pid": with_client(
         events=[replace(event(FIRST, 1, "BACKOFF"), pid=0), *EVENTS[-1:]]
     ),
-    "an unreported start just before a power cut": without_first_process(FIRST.start_s + 0.1),
+    "an announced loss just before a power cut": without_first_process(FIRST.start_s + 0.1),
     "a process that was stopped before it logged its start": with_client(
         events=[*EVENTS, event(UNKNOWN, 2), replace(event(UNKNOWN, 3, "STOPPED"), ran_s=0.05)]
     ),

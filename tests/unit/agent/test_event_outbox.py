@@ -160,3 +160,16 @@ def test_warns_about_events_evicted_before_they_were_stored(tmp_path: Path, kept
 
     with servers(tmp_path, 1) as nats_servers:
         asyncio.run(lacking(nats_servers))
+
+
+@pytest.mark.slow
+def test_number_that_supervisord_has_skipped_causes_no_warning(tmp_path: Path) -> None:
+    async def after_power_cut(nats_servers: NatsServers) -> None:
+        async with host_on(nats_servers) as host:
+            host.happen(FIRST, 2, 3)
+            await until(lambda: host.outbox.behind == 0)
+            assert await stored(nats_servers) == [(FIRST, 2), (FIRST, 3)]
+            assert host.outbox.warnings() == []
+
+    with servers(tmp_path, 1) as nats_servers:
+        asyncio.run(after_power_cut(nats_servers))

@@ -111,6 +111,20 @@ def test_stream_filters_by_application_process_and_host(make_agent: MakeSite) ->
     run(scenario())
 
 
+def test_missed_last_events_are_reported_before_the_next_supervisords(make_agent: MakeSite) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
+
+    async def scenario() -> None:
+        async with connect(port=agent.port, headers=["event"]) as stream:
+            agent.lose(2)
+            agent.give_up()
+            agent.publish(BODIES["event"], ("alpha", "b2", 1))
+            assert await anext(stream) == Missed("alpha", "b1", 2, 3)
+
+    run(scenario())
+
+
 def test_missed_events_are_reported_once_across_a_restart(make_agent: MakeSite) -> None:
     agent = make_agent()
     agent.change(RUNNING)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
+import signal
 from pathlib import Path
 from typing import Any
 
@@ -13,8 +15,10 @@ from supervisor.options import ServerOptions
 from supvisors.daemon.log import Log
 from supvisors.domain.runs import Instruction, Instructions
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.main_loop import child_process
 from supvisors.plugin.recovery.run_files import RunFiles
 from supvisors.storage.saved_records import SavedRecords
+from supvisors.supervision import event_marker
 from tests.support.intruder import NOBODY
 from tests.support.live.harness import wait_for
 
@@ -91,3 +95,34 @@ def test_a_file_of_another_user_is_ignored(tmp_path: Path, logger: Any) -> None:
     assert files_in(tmp_path, logger).instructions() == Instructions()
     assert b"writable by another user" in logger.getvalue()
     assert files_in(tmp_path, logger, NOBODY.pw_uid).instructions().programs[0].arguments == "-x"
+
+
+def test_marker_of_an_orderly_shutdown_is_valid_for_one_start(tmp_path: Path, logger: Any) -> None:
+    event_marker.mark_open(str(tmp_path))
+    event_marker.mark_complete(str(tmp_path))
+    assert files_in(tmp_path, logger).open_event_marker()
+    assert not files_in(tmp_path, logger).open_event_marker()
+
+
+def test_no_events_count_as_lost_at_a_first_start_or_upgrade(tmp_path: Path, logger: Any) -> None:
+    assert files_in(tmp_path / "new", logger).open_event_marker()
+    stored = Path(__file__).parents[1] / "storage/release_3_0_0b1/single"
+    assert files_in(shutil.copytree(stored, tmp_path / "old"), logger).open_event_marker()
+
+
+def test_events_count_as_lost_without_a_usable_state_dir(logger: Any) -> None:
+    assert not files_in("none", logger).open_event_marker()
+    assert not files_in("/dev/null", logger).open_event_marker()
+
+
+def test_supervisord_starts_and_announces_a_loss_if_the_disk_of_the_marker_hangs(
+    tmp_path: Path, logger: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(child_process, "WAIT_TIMEOUT_S", 0.05)
+    monkeypatch.setattr(os, "fsync", lambda _fd: signal.pause())
+    options = ServerOptions()
+    files = files_in(tmp_path, logger)
+    files.open(options, str(tmp_path), OWN)
+    assert not files.open_event_marker()
+    (child,) = options.pidhistory
+    assert os.waitpid(child, 0)[1] == signal.SIGKILL

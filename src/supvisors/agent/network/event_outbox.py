@@ -25,6 +25,7 @@ from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import BOOT_BYTES
 from supvisors.daemon.position_file import PositionFile
 from supvisors.daemon.tasks import start_task
+from supvisors.domain.model import SKIPPED_EVENT
 from supvisors.domain.notice import Notice
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.wire.dialect2 import encode_record
@@ -191,7 +192,9 @@ class EventOutbox:
 
     def _skip_to(self, boot: str, number: int) -> None:
         """Count the unstored events up to `number` as lost."""
-        if (count := number - self._stored.get(boot, 0)) > 0:
+        if number == SKIPPED_EVENT:  # no event has it, so a larger journal would not have helped
+            self._mark_stored(boot, number)
+        elif (count := number - self._stored.get(boot, 0)) > 0:
             self._lost_count += count
             self._lost_warning_until_s = time.monotonic() + RECENT_S
             self._log.write("warn", str(self._loss_warning()))

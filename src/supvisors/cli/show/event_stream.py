@@ -27,7 +27,7 @@ from supvisors.client import (
 )
 from supvisors.client.errors import CommandError
 from supvisors.client.stream import StreamEvent
-from supvisors.domain.model import namespec
+from supvisors.domain.model import SKIPPED_EVENT, namespec
 
 #: Prints a status or an event.
 Emit = Callable[[Status | Event], None]
@@ -121,6 +121,10 @@ def _show(notification: StreamEvent, emit: Emit) -> int:
             )
         case Gap(header, first, last):
             print_notice(f"'{header}' messages {first} to {last} were lost")
+        case Missed(address, last=last) if last == SKIPPED_EVENT:
+            print_notice(
+                f"process events from {address} may have been lost before its supervisord restarted"
+            )
         case Missed(address, _, first, last) if first == last:
             print_notice(f"process event {first} from {address} was lost")
         case Missed(address, _, first, last):

@@ -16,7 +16,7 @@ from typing import Final
 from supvisors.api.results import HistoryEntryBody
 from supvisors.cli.show.console import BAD, BUSY
 from supvisors.cli.top.text import Span, state_span
-from supvisors.domain.model import ProcessFacts, ProcessState, namespec
+from supvisors.domain.model import SKIPPED_EVENT, ProcessFacts, ProcessState, namespec
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 
 ENTRIES_MAX: Final = 2_000
@@ -94,6 +94,8 @@ def exit_text(facts: ProcessFacts) -> str:
 def gap_text(gap: Gap | Missed) -> str:
     """Return a message that describes the lost events."""
     count = f"{gap.last - gap.first + 1:,}" if gap.last else "some"
+    if isinstance(gap, Missed) and gap.last == SKIPPED_EVENT:
+        return f"gap: events from {gap.address} may have been lost before its supervisord restarted"
     if isinstance(gap, Missed):
         return f"gap: {count} event(s) from {gap.address} were lost"
     action = "were not received" if gap.last else "may be missing"

@@ -7,6 +7,7 @@
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
   next supervisord starts a program. In between it holds only the runs that an update has stopped,
   until they are replaced. The master may still count those as stopped by an operator.
+- The marker of `supervision/event_marker.py` is opened before the first event.
 
 A `ChildProcess` does the writing. It runs as the agent's user, who owns the directory.
 """
@@ -30,6 +31,7 @@ from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.files.reading import read_whole
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
+from supvisors.supervision import event_marker
 from supvisors.supervision.run_json import instructions_from_json, report_to_json, run_from_json
 
 T = TypeVar("T")
@@ -126,6 +128,27 @@ class RunFiles:
 
     # --- writing ---------------------------------------------------------------------------
 
+    def open_event_marker(self) -> bool:
+        """Open the marker for this supervisord, and return whether its predecessor lost no events.
+
+        The result is False if that is unknown, because `state_dir` is off, fails or hangs.
+        """
+        if not self._directory:
+            return False
+
+        def mark_open() -> None:
+            self._become_agent_user()
+            # At the first start, the agent creates the directory and the marker.
+            with contextlib.suppress(FileNotFoundError):
+                event_marker.mark_open(self._directory)
+
+        codes: list[int] = []
+        child = ChildProcess(codes.append)
+        child.attach(self._options)
+        child.start(mark_open)
+        child.wait()
+        return codes == [0]
+
     def save_stops(self, stops: frozenset[str]) -> None:
         """Save the programs stopped by `supervisorctl stop` in the background, if they changed.
 
@@ -186,9 +209,12 @@ class RunFiles:
         self._writer.start(lambda: self._write_as_child(data))
 
     def _write_as_child(self, data: bytes | None) -> None:
+        self._become_agent_user()
+        _replace_file(self._writer_path, data)
+
+    def _become_agent_user(self) -> None:
         if self._uid != os.getuid() and self._options.drop_privileges(self._uid):
             raise PermissionError(errno.EPERM, "cannot switch to the agent's user")
-        _replace_file(self._writer_path, data)
 
 
 def _replace_file(path: str, data: bytes | None) -> None:

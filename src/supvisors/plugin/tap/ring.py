@@ -40,7 +40,7 @@ class RecordRing:
 
     Attributes:
         last: the sequence number of the newest record, or 0 before the first.
-        events: the number of process events that have been appended so far.
+        events: the last event number that was used or skipped.
     """
 
     def __init__(self, capacity: int = RING_RECORDS) -> None:
@@ -62,6 +62,10 @@ class RecordRing:
             head["number"] = self.events
         self._lines.append(frame({**head, **content}))
         return self.last
+
+    def skip_event(self) -> None:
+        """Leave out an event number, so that clients are notified of a loss."""
+        self.events += 1
 
     def from_number(self, seq: int, max_bytes: int) -> Iterator[bytes]:
         """Yield the records from number `seq` on, until `max_bytes` are exceeded."""

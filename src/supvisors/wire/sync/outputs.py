@@ -67,7 +67,7 @@ class Event(_ProcessRecord):
 
     Attributes:
         id: the address, the boot ID of its supervisord, and a number that counts the events of that
-            boot from 1, without gaps.
+            boot from 1. A gap in these numbers is reported as `Missed`.
         t: the time of publication, as Unix time in ms.
         record: the record number in the publisher's journal, or None if it is unknown.
     """
@@ -76,6 +76,8 @@ class Event(_ProcessRecord):
 @dataclass(frozen=True, slots=True)
 class Lost(_ProcessRecord):
     """A process was lost with its host, whose supervisord could not report the end of the process.
+
+    The last events of that host may be missing too.
 
     The attributes are those of `Event`. `body` has the lost host and the state FATAL, and `id` is
     unique and the same on every publisher.
@@ -136,6 +138,9 @@ class Missed:
 
     The events are identified by their numbers on that host, wherever they were lost. In contrast, a
     `Gap` refers to the publisher's messages, so the two must not be added up.
+
+    After a kill or a power cut, the next supervisord skips the number 1. That number stands for the
+    last events of its predecessor, of which any number may be lost, or none.
 
     Attributes:
         address: the host on which the events occurred.

@@ -64,6 +64,7 @@ struct Change {
 };
 
 // A process was lost with its host, whose supervisord could not report the end of the process.
+// The last events of that host may be missing too.
 struct Lost {
     ProcessEvent body;  // has the lost host and the state FATAL
     std::optional<Facts> facts;

@@ -35,6 +35,7 @@ public interface SupvisorsSyncListener extends SupvisorsEventListener {
 
     /**
      * Called when a process was lost with its host, whose supervisord could not report its end.
+     * The last events of that host may be missing too.
      *
      * @param event the process, with the lost host and the state FATAL
      * @param source the unique ID of this record
