@@ -124,7 +124,8 @@ def test_clients_report_a_loss_only_if_supervisord_ended_without_its_agent(
     host: LiveHost, make: Make
 ) -> None:
     program = "[program:mark]\ncommand = sleep 1000\nautostart = false\nstartsecs = 0\n"
-    host.write(program, section(host))
+    listener = "[eventlistener:memmon]\ncommand = cat\nevents = TICK_60\n"
+    host.write(program + listener, section(host))
     host.start()
     followers = make(host.event_port)
     followers.start()

@@ -240,6 +240,9 @@ class Tap:
         groups = self._supervisord.stop_groups
         assert groups is not None, "Supervisor sets them before it sends this event"
         order_shutdown(self._guard, self._tracker, groups)
+        # The first group stops last. That must be the agent's, or the stop of an event listener,
+        # which has the same priority, would be lost.
+        groups.sort(key=lambda group: not all(map(is_agent, group.processes.values())))
 
     # --- processes -------------------------------------------------------------------------
 
