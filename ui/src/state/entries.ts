@@ -65,8 +65,12 @@ export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
 }
 
 export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
+  // A supervisord skips the number 1 if an unknown number of its predecessor's events may be lost.
+  const isSkipped = source && to === 1;
   const what =
-    from && to ? `${pluralize(to - from + 1, "event")} missing` : "events may be missing";
+    from && to && !isSkipped
+      ? `${pluralize(to - from + 1, "event")} missing`
+      : "events may be missing";
   const why = source
     ? "they are not in any host's journal"
     : "they are not in the journal, or this host has no journal";
