@@ -444,6 +444,10 @@ class Moves:
         if not home or missing.live_runs or any(name in missing.candidates for name in home):
             return False
 
+        # No failover has led here. An operator may have started the worker on this host by hand.
+        if missing.run is None or not is_ended_by_host(missing.run):
+            return False
+
         # An update may be about to add it, or a move is already under way.
         if any(slot.update for slot in self._slots) or not self._homes.has_begun_in_home():
             return False
