@@ -34,11 +34,14 @@ _Finding = tuple[str, str]
 def check_deployments(cluster: HistoryView, report: Report) -> None:
     """Check the result of each deployment, and the state in which they have left the hosts."""
     history = cluster.history
+    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
     if running := [each for each in history.deployments if each.ended_s == NEVER]:
-        report.add(cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{running[0]} never ends"))
+        # When two masters meet, the table of one is discarded, with its deployments.
+        for each in running:
+            violation = cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{each} never ends")
+            report.add(violation, None if each.is_stored else exemption)
         return
 
-    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
     for deployment in history.deployments:
         for kind, detail in _wrong_results(cluster, deployment):
             report.add(Violation(Property.DEPLOYMENT, kind, deployment.ended_s, detail), exemption)
