@@ -128,7 +128,8 @@ def test_start_retry_keeps_the_cause_of_the_first_attempt(host: LiveHost, probe:
     start_quick(probe)
     probe.inputs.wait("ProcessChanged", name="quick", state=FATAL)
     assert changes(probe, "quick") == [
-        (state, A_RULE, 0, False) for state in (STARTING, BACKOFF, STARTING, BACKOFF, FATAL)
+        *((state, A_RULE, 0, False) for state in (STARTING, BACKOFF)),
+        *((state, A_RULE, 1, False) for state in (STARTING, BACKOFF, FATAL)),
     ]
 
 

@@ -17,9 +17,10 @@ from tests.support.live.harness import LiveHost, ReceivedEvents, wait_for
 CAMERA = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
 
 #: An invalid line of `[supvisors]`, and the option, value and hint that the error must contain.
+#: The value of an unknown option may be a secret, and is not shown.
 CONFIGURATION_ERRORS = {
-    "misspelt": ("evnt_port = 65002", "evnt_port", "65002", "event_port"),
-    "unknown": ("colour = blue", "colour", "blue", "Remove"),
+    "misspelt": ("evnt_port = 65002", "evnt_port", "", "event_port"),
+    "unknown": ("colour = blue", "colour", "", "Remove"),
     "bad number": ("event_port = sixty", "event_port", "sixty", "65535"),
     "out of range": ("event_port = 70000", "event_port", "70000", "65535"),
     "bad choice": ("starting_strategy = BEST", "starting_strategy", "BEST", "LESS_LOADED"),
@@ -159,7 +160,7 @@ def test_unknown_option_in_the_rpcinterface_section_is_rejected(host: LiveHost) 
     factory = "supvisors.plugin:make_supvisors_rpcinterface\n"
     host.conf.write_text(text.replace(factory, f"{factory}colour = red\n"))
     host.start(ready=False)
-    check_refused(host, "colour", "[rpcinterface:supvisors] colour = 'red': unknown option")
+    check_refused(host, "colour", "[rpcinterface:supvisors] colour: unknown option")
 
 
 def test_options_are_read_from_included_files_and_expanded(

@@ -80,7 +80,7 @@ def test_all_errors_are_reported_in_one_run(tmp_path: Path) -> None:
         f"{included}:2: [supvisors] event_port = 'sixty': not a whole number. Use a port",
         f"{included}:4: [supvisors] logfile = '%(nowhere)s/x': %(nowhere)s is not defined",
         f"{included}:5: [supvisors] user = 'no-such-user': Invalid user name no-such-user. Use",
-        f"{included}:3: [supvisors] evnt_host = 'x': unknown option. If you meant event_host",
+        f"{included}:3: [supvisors] evnt_host: unknown option. If you meant event_host",
     ]
     for start in starts:
         assert any(line.startswith(f"error: {start}") for line in lines), start

@@ -194,7 +194,7 @@ def test_an_error_names_the_option_as_written_with_its_line_and_fix(
     (error,) = errors(f"{options}\n")
     option, _, value = options.partition("\n")[0].partition(" = ")
     assert (error.section, error.option, error.line) == (PLUGIN, option, 7)
-    assert error.value.endswith(value)
+    assert not error.value if "unknown option" in facts else error.value.endswith(value)
     assert [fact for fact in facts if fact not in str(error)] == []
 
 

@@ -79,5 +79,6 @@ def test_an_invalid_cluster_option_is_reported_with_line_value_and_fix(
     with pytest.raises(ConfigError) as raised:
         parse(options, identifier="d1")
     (problem,) = raised.value.problems
-    assert f":{LINES[option]}: [supvisors] {option} = '{options[option]}': " in str(problem)
+    shown = options[option].replace("me:secret@", "…@")
+    assert f":{LINES[option]}: [supvisors] {option} = '{shown}': " in str(problem)
     assert words in str(problem)

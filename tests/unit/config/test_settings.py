@@ -135,12 +135,12 @@ def test_whitespace_around_a_value_is_ignored() -> None:
         ),
         (
             {"evnt_port": "65002"},
-            f"{FILE}: [supvisors] evnt_port = '65002': unknown option. If you meant event_port, "
+            f"{FILE}: [supvisors] evnt_port: unknown option. If you meant event_port, "
             "correct the name.",
         ),
         (
             {"colour": "red"},
-            f"{FILE}: [supvisors] colour = 'red': unknown option. Remove it; the valid options "
+            f"{FILE}: [supvisors] colour: unknown option. Remove it; the valid options "
             f"are {', '.join(LINES)}.",
         ),
         (

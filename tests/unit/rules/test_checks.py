@@ -54,7 +54,7 @@ def test_liveness_sets_a_check(attributes: str, expected: Check) -> None:
         ('<readiness watchdog="1"/>', ["has watchdog", "notify"]),
         ('<liveness log="x"/>', ["has log", "tcp, http, exec, watchdog"]),
         ('<liveness tcp="1" within="0"/>', ["within = '0'", "1 to 86400"]),
-        ('<readiness tcp="1" failures="5"/>', ["failures = '5'", "not allowed"]),
+        ('<readiness tcp="1" failures="5"/>', ["failures", "not allowed"]),
         ('<readiness tcp="1">up</readiness>', ["no text"]),
         ('<readiness tcp="1" period="0"/>', ["period = '0'", "1 to 3600"]),
         ('<readiness tcp="1" timeout="3601"/>', ["timeout = '3601'", "1 to 3600"]),

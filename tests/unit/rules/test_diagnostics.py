@@ -113,7 +113,7 @@ INVALID_RULES = {
     # places
     "<rules/>": ["1: <rules>: the top-level element must be <root>. Rename it."],
     '<root colour="red"><application name="shop" nmae="x"/></root>': [
-        "1: root, colour = 'red': this attribute is not allowed here. Remove it.",
+        "1: root, colour: this attribute is not allowed here. Remove it.",
         "1: application shop, nmae = 'x': this attribute is not allowed here. If you meant "
         "name, correct the spelling.",
     ],
@@ -124,12 +124,12 @@ INVALID_RULES = {
         "application, model, alias.",
     ],
     in_program("<colour>red</colour>\n<required>true<b/></required>"): [
-        f"4: {PROGRAM}, colour = 'red': this element is not allowed here. Use one of the allowed "
+        f"4: {PROGRAM}, colour: this element is not allowed here. Use one of the allowed "
         f"elements: {PROGRAM_ELEMENTS}.",
         f"5: {PROGRAM}, required, b: this element is not allowed here. Remove it.",
     ],
     in_program('<required to="x">false</required>'): [
-        f"4: {PROGRAM}, required, to = 'x': this attribute is not allowed here. Remove it."
+        f"4: {PROGRAM}, required, to: this attribute is not allowed here. Remove it."
     ],
     in_program("<starting_strategy>CONFIG</starting_strategy>"): [
         f"4: {PROGRAM}, starting_strategy = 'CONFIG': this element is not allowed here. If you "

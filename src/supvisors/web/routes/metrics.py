@@ -106,7 +106,7 @@ METRICS: Final = {
     "process_up": ("application process", "1 if the process is RUNNING on this host, otherwise 0."),
     "process_restarts_total": (
         "application process",
-        "Restarts by autorestart and health checks since the last start on this host.",
+        "Automatic restarts and retries since the last other start on this host.",
     ),
     "process_last_exit_code": (
         "application process",
