@@ -402,6 +402,11 @@ class EventSequencer:
     def _skip_gap(self, address: Address, source: _Source, incarnation: _Incarnation) -> None:
         if source.unsure is incarnation:
             source.unsure = None
+
+            # No host knows where the run before a reboot ended, so at least one event may be lost.
+            if incarnation is not source.incarnations[-1]:
+                incarnation.known = max(incarnation.known, incarnation.published + 1)
+
         if incarnation.published < incarnation.known:
             found = [source.nearest] if source.nearest is not None else []
             if incarnation is source.incarnations[-1]:

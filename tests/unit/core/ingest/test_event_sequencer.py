@@ -215,6 +215,15 @@ def test_peer_that_is_behind_too_does_not_decide_where_the_run_before_a_reboot_e
     assert (numbers(outputs), asked(outputs)) == ([1, 2], [])
 
 
+def test_loss_is_announced_if_no_host_knows_where_the_run_before_a_reboot_ended() -> None:
+    """The state_dir of beta was erased, with its journal and its marker."""
+    cluster = stage("beta")
+    cluster.handle_input(changed(cluster.peers["beta"], "web", S.RUNNING))
+    reboot(cluster, 0)
+    outputs = answer(cluster, incarnations=(("b2", 0),))
+    assert of(EventGap, outputs) == [EventGap("beta", "b1", 2, 2)]
+
+
 def test_last_events_before_a_reboot_are_fetched_after_the_host_was_silent_again() -> None:
     cluster = stage("beta")
     reboot(cluster, 0)
