@@ -34,6 +34,11 @@ CRASH = {
 }
 
 
+async def until_empty(queue: HookQueue) -> None:
+    while queue.backlog.waiting:
+        await asyncio.sleep(0.01)
+
+
 class Hosts:
     """The watchers of the hosts a, b and c, and their common receiver."""
 
@@ -224,13 +229,24 @@ def test_undelivered_alerts_of_a_cut_off_host_are_withdrawn_if_another_is_the_ma
     async def deliver(notification: Notification, _: int) -> None:
         delivered.append(notification.subject.state)
 
-    async def until_empty() -> None:
-        while queue.backlog.waiting:
-            await asyncio.sleep(0.01)
-
     queue = HookQueue(Receiver().hook, HookBacklog(), deliver, lambda: None, Log())
     for notification in hosts.sent:
         queue.set_role(is_following=is_following and notification.is_last)
         queue.add(notification)
-    asyncio.run(race(queue.run(), until_empty()))
+    asyncio.run(race(queue.run(), until_empty(queue)))
     assert delivered == expected.split()
+
+
+def test_alerts_are_withdrawn_if_the_receiver_is_back_just_before_the_master() -> None:
+    hosts = Hosts()
+    hosts.run(20, "c", "DOWN", [Notice("no_quorum", "no quorum")])
+    delivered = []
+
+    async def deliver(notification: Notification, _: int) -> None:
+        await asyncio.sleep(0.05)
+        delivered.append(notification.subject.state)
+        asyncio.get_running_loop().call_later(0.01, lambda: queue.set_role(is_following=True))
+
+    queue = HookQueue(Receiver().hook, HookBacklog(hosts.sent), deliver, lambda: None, Log())
+    asyncio.run(race(queue.run(), until_empty(queue)))
+    assert delivered == ["RAISED"]

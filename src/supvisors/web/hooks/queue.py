@@ -23,6 +23,8 @@ from supvisors.web.hooks.rejection import DeliveryFailure
 WAITING_MAX: Final = 1000
 #: The delay between attempts starts at 1 s and doubles up to this limit.
 PAUSE_MAX_S: Final = 60
+#: A host normally follows the master again within this time after a partition.
+REJOIN_S: Final = 5
 
 
 class HookBacklog(msgspec.Struct):
@@ -111,7 +113,14 @@ class HookQueue:
                 self._wakeup.clear()
                 await self._wakeup.wait()
             await self._wait_for_rate_limit()
-            await self._send(self.backlog.waiting[0])
+            notification = self.backlog.waiting[0]
+            began_s = time.monotonic()
+            await self._send(notification)
+
+            # A partition that has delayed this message has just ended. The host needs a moment
+            # longer to find the master, and to withdraw the following messages.
+            if notification.is_provisional and not self._is_following:
+                await asyncio.sleep(min(time.monotonic() - began_s, REJOIN_S))
             del self.backlog.waiting[0]
             self._changed()
 
