@@ -26,6 +26,7 @@ LOOP = Notice("crash_loop", "web crashes", item="a", subject="process:shop:web")
 PAUSE = Notice("application_paused", "paused", subject="application:shop")
 WEB = {"namespec": "shop:web", "has_moved": False, "address": "a", "reason": "it has no host"}
 CRASH = {
+    "code": "process_failed",
     "subject": LOOP.subject,
     "title": "web is down",
     "reason": "It exited.",
@@ -250,3 +251,13 @@ def test_alerts_are_withdrawn_if_the_receiver_is_back_just_before_the_master() -
     queue = HookQueue(Receiver().hook, HookBacklog(hosts.sent), deliver, lambda: None, Log())
     asyncio.run(race(queue.run(), until_empty(queue)))
     assert delivered == ["RAISED"]
+
+
+def test_alarms_during_a_rolling_reboot_name_the_host_and_end_at_once() -> None:
+    hosts = Hosts()
+    off = {"subject": "host:c", "code": "host_shut_down", "processes": []}
+    for _ in range(6):
+        hosts.run(3, alarm="DOWN", problems=[CRASH, off])
+        hosts.run(5)
+    assert hosts.states.split() == ["DOWN", "HEALTHY"] * 6
+    assert hosts.sent[0].text.startswith("shop is down: c was shut down; ")

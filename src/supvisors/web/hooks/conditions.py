@@ -119,14 +119,21 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary) -> Condition:
     # When one program moves its application, all others are down too. Only the cause has a hint.
     problems.sort(key=lambda each: (not each["subject"].startswith("host:"), not each["hint"]))
     causes = [_describe(name, each, summary) for each in problems[:1]]
+    subject = problems[0]["subject"] if problems else ""
+    culprit = subject if subject.startswith("process:") else ""
+
+    # A shutdown stops its programs properly, so its problem does not list those that now move.
+    off = [each["subject"] for each in summary.problems if each["code"] == "host_shut_down"]
+    if off and culprit and not problems[0]["hint"]:
+        causes.insert(0, _HOST_EVENTS["host_shut_down"].format(off[0].partition(":")[2]))
+        culprit = ""
+
     if not summary.master:
         causes.append(f"reported by {summary.address}, which has no master and may be cut off")
 
     text = f"{name} is {alarm.state.name.lower()}"
     if causes:
         text += f": {'; '.join(causes)}"
-    subject = problems[0]["subject"] if problems else ""
-    culprit = subject if subject.startswith("process:") else ""
     return Condition(alarm.state.name, text, name, culprit=culprit)
 
 
