@@ -507,7 +507,9 @@ class Moves:
         if not is_needed or not _has_no_back_off_to_await(failed.own_status):
             return None
 
-        pause_s = self._elapsed_pause_s()
+        # A supervisord that hangs makes no retries in place, so the pause would be an outage.
+        is_stalled = self._cluster.host(run.address).is_stalled
+        pause_s = record.pause_s if is_stalled else self._elapsed_pause_s()
         if pause_s is None:
             return None
         move = replace(move, record=replace(record, failed_homes=(home,), pause_s=pause_s))
