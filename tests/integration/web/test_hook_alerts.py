@@ -261,3 +261,30 @@ def test_alarms_during_a_rolling_reboot_name_the_host_and_end_at_once() -> None:
         hosts.run(5)
     assert hosts.states.split() == ["DOWN", "HEALTHY"] * 6
     assert hosts.sent[0].text.startswith("shop is down: c was shut down; ")
+
+
+def test_an_alert_that_may_have_been_withdrawn_is_repeated_if_its_problem_lasts() -> None:
+    hosts = Hosts()
+    hosts.run(20, "c", "DOWN")
+    hosts.run(60, "abc", "DOWN")
+    assert [each.is_provisional for each in hosts.sent] == [True, False, False]
+    hosts.run(60)
+    assert hosts.states == "DOWN DOWN DOWN HEALTHY"
+
+
+@pytest.mark.parametrize(("before", "after"), [("HEALTHY", "DOWN"), ("DOWN", "HEALTHY")])
+def test_a_new_master_sends_what_its_predecessor_could_not_deliver(before: str, after: str) -> None:
+    hosts = Hosts()
+    hosts.run(60, "abc", before)
+    hosts.run(60, "abc", after, [Notice("hook_failing", "no delivery").reported_by("a")])
+    hosts.sent.clear()
+    hosts.run(60, "bc", after)
+    assert [each.subject.state for each in hosts.sent if each.alert == "alarm:shop"] == [after]
+
+
+def test_a_pause_holds_the_end_of_a_warning_but_not_that_of_a_false_alarm() -> None:
+    hosts = Hosts()
+    hosts.run(20, notices=[LOOP])
+    hosts.run(20, "c", "DOWN")
+    hosts.run(60, notices=[PAUSE])
+    assert hosts.states == "RAISED DOWN HEALTHY"

@@ -45,6 +45,7 @@ class Alert(msgspec.Struct):
         state: that of the condition, or '' after its end.
         event_s: the time of the application's last process event before the message.
         is_in_doubt: the notifier was lost, and may not have sent the message.
+        is_provisional: this host had no master when it queued the message, and may withdraw it.
         relapses: how many times in a row the same `culprit` has made the state worse.
         respite_ms: the longest improvement between those relapses.
     """
@@ -56,6 +57,8 @@ class Alert(msgspec.Struct):
     event_s: int = 0
     is_own: bool = False
     is_in_doubt: bool = False
+    is_provisional: bool = False
+    application: str = ""
     culprit: str = ""
     relapses: int = 0
     respite_ms: int = 0
@@ -73,6 +76,7 @@ class Alert(msgspec.Struct):
                 self.respite_ms = 0
         self.state = condition.state
         self.text = condition.text
+        self.application = condition.application
         self.changed_ms = now_ms
 
 
@@ -147,12 +151,13 @@ class AlertWatch:
             if notifier == summary.address:
                 must_send = self._lead(now_ms, key, condition)
             else:
-                must_send = self._follow(now_ms, key, condition)
+                must_send = self._follow(now_ms, key, condition, summary)
             if must_send:
+                alert.is_provisional = not conditions.sees_cluster(summary)
                 yield msgspec.structs.replace(
                     _notification(key, alert),
                     is_first=not was_open,
-                    is_provisional=not conditions.sees_cluster(summary),
+                    is_provisional=alert.is_provisional,
                 )
 
             if (alert.state, alert.is_own) != saved:
@@ -184,12 +189,11 @@ class AlertWatch:
         if not sees_cluster:
             return
 
-        held = {
-            *conditions.unrecovered(summary, self._alerts),
-            *(f"alarm:{name}" for name in paused),
-        }
+        held = set(conditions.unrecovered(summary, self._alerts))
         for key, alert in self._alerts.items():
-            if key not in present and key not in held:
+            # The false alarm of a host that was cut off must not last for the whole pause.
+            is_paused = alert.application in paused and not alert.is_provisional
+            if key not in present and key not in held and not is_paused:
                 yield key, Condition(_ENDED, alert.text)
 
     def _lead(self, now_ms: int, key: str, condition: Condition) -> bool:
@@ -205,7 +209,7 @@ class AlertWatch:
             alert.is_in_doubt = False
         return must_send
 
-    def _follow(self, now_ms: int, key: str, condition: Condition) -> bool:
+    def _follow(self, now_ms: int, key: str, condition: Condition, summary: ClusterSummary) -> bool:
         """Update a record while another host is the notifier, and return whether to send it."""
         alert = self._alerts[key]
         alert.is_in_doubt = False
@@ -218,12 +222,15 @@ class AlertWatch:
         if now_ms < self._observed[key][1] + CLEAR_MS:
             return False
 
-        has_changed = self._update(now_ms, key, condition)
-        if has_changed:  # a receiver must not discard it as a copy of the master's earlier message
+        # Its queues withdraw a provisional message, which the master may have recorded as sent.
+        sees_cluster = conditions.sees_cluster(summary)
+        is_confirmed = alert.is_provisional and sees_cluster and alert.state == condition.state
+        must_send = self._update(now_ms, key, condition) or is_confirmed
+        if must_send:  # a receiver must not discard it as a copy of the master's earlier message
             alert.message_id = id_of(key.partition(":")[0], key, alert.state, now_ms)
-        if alert.state == condition.state and condition.is_shared:
+        if alert.state == condition.state and condition.is_shared and sees_cluster:
             alert.is_own = False
-        return has_changed
+        return must_send
 
     def _update(self, now_ms: int, key: str, condition: Condition) -> bool:
         """Record a condition if it has lasted long enough; return whether the state has changed."""

@@ -26,7 +26,7 @@ from supvisors.domain.model import (
 )
 from supvisors.web.feed.messages import subject_of
 from supvisors.web.hooks.alerts import Alert, AlertWatch
-from supvisors.web.hooks.conditions import paused_applications
+from supvisors.web.hooks.conditions import cannot_deliver, paused_applications
 from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
 from supvisors.wire.sync.cluster import Cluster
@@ -37,6 +37,8 @@ ELECTION_MS: Final = 10_000
 OVERLAP_MS: Final = 5_000
 #: The cluster summary, which names the master, can lag behind the statuses by this much.
 SUMMARY_LAG_MS: Final = 1_000
+#: A notifier may have failed to deliver for this long before other hosts see a warning about it.
+DELIVERY_LAG_MS: Final = 25_000
 PENDING_MAX: Final = 1000
 
 
@@ -76,6 +78,8 @@ class ClusterWatch:
         self._notifier = ""
         self._is_watching = False
         self._master_seen_ms: int | None = None
+        #: When the notifier was last seen without a sign that it cannot deliver its messages.
+        self._delivering_ms = 0
         #: Unsent notifications, each with whether other hosts compute the same ID for it.
         self._pending: deque[tuple[Notification, bool]] = deque(maxlen=PENDING_MAX)
 
@@ -94,6 +98,8 @@ class ClusterWatch:
             self._fallback_notifier() if now_ms >= self._master_seen_ms + ELECTION_MS else ""
         )
         self._change_notifier(now_ms, notifier if summary.agent else "")
+        if not self._delivering_ms or not cannot_deliver(self._notifier, summary, self._cluster):
+            self._delivering_ms = now_ms
         self._is_watching &= summary.agent
         if summary.agent:
             self._follow_pauses(now_ms, summary)
@@ -134,7 +140,11 @@ class ClusterWatch:
             if before.state is AddressState.RUNNING
             else before.local_time_ms
         )
-        self.alerts.lose_notifier(end_ms)
+
+        # Its HTTP server or its hook had failed some time before the host did.
+        had_failed = self._delivering_ms < end_ms - OVERLAP_MS
+        self.alerts.lose_notifier(self._delivering_ms - DELIVERY_LAG_MS if had_failed else end_ms)
+
         unsent = (
             (notification, is_shared)
             for notification, is_shared in self._pending

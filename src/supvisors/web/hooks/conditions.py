@@ -8,7 +8,13 @@ from typing import Any, Final, NamedTuple
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import WarningBody
 from supvisors.domain.model import AlarmStatus
-from supvisors.domain.notice import APPLICATION_PAUSED, PROBLEM_OF_PHASE, REPORTED_BY
+from supvisors.domain.notice import (
+    APPLICATION_PAUSED,
+    HTTP_NOT_ANSWERING,
+    PROBLEM_OF_PHASE,
+    REPORTED_BY,
+)
+from supvisors.wire.sync.cluster import Cluster
 
 #: An alarm names at most this many hosts to which its application moves.
 NAMES_MAX: Final = 3
@@ -24,6 +30,7 @@ _SHARED_CODES: Final = frozenset(
         "still_running",
     }
 )
+_HTTP_SERVER: Final = "supvisors_http:supvisors_http"
 _HOST_EVENTS: Final = {
     "host_silent": "{} stopped responding",
     "host_shut_down": "{} was shut down",
@@ -64,6 +71,16 @@ def paused_applications(summary: ClusterSummary) -> set[str]:
 def sees_cluster(summary: ClusterSummary) -> bool:
     """Return whether this host has a working master, so that its view is that of the cluster."""
     return summary.agent and bool(summary.master) and summary.quorum
+
+
+def cannot_deliver(host: str, summary: ClusterSummary, cluster: Cluster) -> bool:
+    """Return whether a host's HTTP server is known to be down, or one of its hooks to fail."""
+    server = cluster.processes.get(_HTTP_SERVER)
+    if server is not None and host not in server.addresses:
+        return True
+
+    own = (each for each in summary.warning_details if each["subject"] == f"host:{host}")
+    return any(each["code"] in ("hook_failing", HTTP_NOT_ANSWERING) for each in own)
 
 
 def alert_id(warning: WarningBody) -> str:
