@@ -431,7 +431,8 @@ class SelfReport:
         findings = list(
             diagnose(self._coordinator, self._local, digests=self.digests, drained=drained, now=now)
         )
-        findings += map(Finding, self._coordinator.store.warnings)
+        for warning in self._coordinator.store.warnings:
+            findings.append(Finding(warning.reported_by(self._local.name)))
         findings += diagnosis.dead_supervisords(self._absences.is_absent)
 
         # A host whose supervisord is only stalled is not down, because its programs still run.

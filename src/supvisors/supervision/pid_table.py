@@ -40,7 +40,7 @@ class PidEntry:
 
     Attributes:
         started: its start time, in clock ticks since boot.
-        stopsignal, stopwaitsecs, stopasgroup, killasgroup: the options of its program.
+        stopsignal, stopwaitsecs, stopasgroup, killasgroup, exitcodes: the options of its program.
         is_tied: it cannot work without the supervisord that started it. This applies to the agent,
             the HTTP server and event listeners.
         stopping: a stop is in progress.
@@ -65,6 +65,7 @@ class PidEntry:
     descendants: tuple[tuple[int, int], ...] = ()
     cause: ProcessCause = BY_NOTHING
     pipes: tuple[int, ...] = ()
+    exitcodes: tuple[int, ...] = (0,)
 
     @property
     def namespec(self) -> str:
@@ -278,6 +279,7 @@ def _parse_entries(data: bytes, dead_pid: int | None) -> PidEntries:
         run = change.pop("run", None)
         change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
         change["pipes"] = tuple(change.get("pipes", ()))
+        change["exitcodes"] = tuple(change.get("exitcodes", (0,)))
         change["cause"] = cause_from_json(change["cause"])
         entry = PidEntry(**change, run=run and run_from_json(run))
         listed[entry.pid] = entry

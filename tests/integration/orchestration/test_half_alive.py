@@ -94,6 +94,9 @@ def test_stall_raises_alarms_and_its_crashes_are_published_as_crashes(scenario: 
         scenario.wait(lambda: alarm("store") == ["DEGRADED"], "an alarm for the live program")
         scenario.wait_shown(MAILER, "FATAL", "alpha", "beta")
         scenario.wait(lambda: alarm("mail") == ["DOWN"], "an alarm for the dead program")
+        status = scenario.hosts.status("alpha")
+        assert [each["subject"] for each in status["problems"]] == ["host:gamma"]
+        assert "was lost" not in str(status["warnings"])
     finally:
         scenario.hosts.signal_supervisord("gamma", signal.SIGCONT)
 

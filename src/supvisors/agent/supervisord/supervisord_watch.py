@@ -152,8 +152,7 @@ class SupervisordWatch:
         crashed_pids: tuple[int, ...] = ()
         with suppress(OSError, ValueError, PidTableReplacedError):  # then no end is certain
             if stat := read_stat(self._hello.supervisord_pid):  # `hidepid` can hide live processes
-                self._check_processes()
-                crashed_pids = self._crashed_pids()
+                crashed_pids = self._check_processes()
         self._scan.cache_clear()
         self._ended.rotate(ENDED_RUNS_MAX)  # a longer list takes several heartbeats
         cause = _CAUSES.get(stat.state if stat else "", "the cause is unknown")
@@ -222,8 +221,12 @@ class SupervisordWatch:
             self._link.leave_stop(name, RunCommand(run.incarnation, run.run_id), cause)
             self._endings[name] = _Ending(run, cause)
 
-    def _check_processes(self) -> None:
-        """Advance the stops that have begun, and end the runs that supervisord would have ended."""
+    def _check_processes(self) -> tuple[int, ...]:
+        """Advance the stops that have begun, and end the runs that supervisord would have ended.
+
+        Returns:
+            the PIDs of the other processes that have crashed.
+        """
         # A stop must have been delivered before the processes are listed.
         delivered = set(self._endings) if self._link.is_flushed else set()
         table = read_entries(self._hello.pid_table_path, self._hello.supervisord_pid)
@@ -234,7 +237,7 @@ class SupervisordWatch:
         services = self._services()
         snapshot = self._core.peer_list(self._address)
         if snapshot is None:
-            return
+            return ()
 
         for info in snapshot.processes:
             name = info.namespec
@@ -259,18 +262,21 @@ class SupervisordWatch:
             elif entry is None and name in services:
                 # A service has exited, and supervisord cannot report that or restart it.
                 self._handle_exit(info, run, services[name])
+        return self._crashed_pids(table.listed)
 
-    def _crashed_pids(self) -> tuple[int, ...]:
-        """Return the children of supervisord that have failed, unless their runs are ending."""
-        supervisord_pid = self._hello.supervisord_pid
-        ending = {self._groups.get(name) for name in self._endings}
-        crashed = [
-            child.pid
-            for child in self._scan().family(supervisord_pid)
-            if child.parent == supervisord_pid and child.state == "Z" and child.wait_status
-            if child.pid not in ending
-        ]
-        return tuple(sorted(crashed)[:CRASHED_PIDS_MAX])
+    def _crashed_pids(self, listed: Iterable[PidEntry]) -> tuple[int, ...]:
+        """Return the processes that have exited unexpectedly, unless their runs are ending."""
+        crashed = []
+        for entry in listed:
+            stat = read_stat(entry.pid)
+            if stat is None or stat.state != "Z" or entry.namespec in self._endings:
+                continue
+
+            # The status is also 0 if this user may not read it.
+            code = os.waitstatus_to_exitcode(stat.wait_status)
+            if code and code not in entry.exitcodes:
+                crashed.append(entry.pid)
+        return tuple(crashed[:CRASHED_PIDS_MAX])
 
     def _has_new_child(self, tree: ProcessTree, listed_pids: Collection[int]) -> bool:
         """Return whether supervisord may have stalled between a fork and its PID table's update."""

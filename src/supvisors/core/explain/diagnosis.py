@@ -110,6 +110,7 @@ def invalid_applications(own: Iterable[Notice], peers: Iterable[Address]) -> Ite
     for name in sorted({each.item for each in warnings if each.code == RULE_OPTIONS_INVALID}):
         yield Finding(
             None,
+            ProblemCause.PROCESS_FAILED,
             subject=f"process:{name}:*",
             title=f"{name} is not started",
             reason="its options are invalid",

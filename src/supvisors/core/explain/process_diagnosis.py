@@ -51,7 +51,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice, with_details
 from supvisors.domain.patterns import OWN_GROUPS
-from supvisors.domain.runs import BY_CRASH_IN_STALL, Phase, ProgramKind
+from supvisors.domain.runs import BY_CRASH_IN_STALL, CauseCode, Phase, ProgramKind
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
@@ -151,6 +151,12 @@ class ProcessDiagnosis:
         """
         serving = cache(self._serving_pools)
         found = [self._with_impact(e, serving) for e in self._of_suspects(commands, down_hosts)]
+
+        # No command can restart a program that has crashed during a stall, so only the host warns.
+        stalled = [self._with_impact(each, serving) for each in self._stalled()]
+        crashed = {each.subject for each in stalled if each.is_down}
+        found = [each for each in found if each.subject not in crashed]
+
         found += sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
         unready = (*self._interrupted(serving), *self._recovering())
         recovering = {each.subject: self._with_impact(each, serving) for each in unready}
@@ -161,9 +167,7 @@ class ProcessDiagnosis:
             yield finding._replace(impact=HealthLevel.DOWN) if is_down else finding
         yield from (recovering[subject] for subject in sorted(recovering.keys() - explained))
         yield from self._unreachable()
-
-        down = {each.subject for each in found if each.is_down}
-        yield from (self._with_impact(e, serving) for e in self._stalled() if e.subject not in down)
+        yield from stalled
         yield from self._splits()
 
     def _recovering(self) -> Iterator[Finding]:
@@ -820,7 +824,9 @@ def _shows_crash(process: Process, outcome: SlotOutcome) -> bool:
 def _why_fatal(process: Process, newest: Address) -> str:
     """Return why a process is FATAL. `newest` is the host of its latest event."""
     info = process.infos[newest]
-    if newest in process.forced:
+    if (presumed := process.forced.get(newest)) is not None:
+        if presumed.cause is CauseCode.CRASH:
+            return f"{presumed.why or 'it has crashed'}, on {newest.name}"
         return f"its host {newest.name} was lost"
     if process.forced and info.state is not ProcessState.FATAL:
         return f"its host {min(process.forced).name} was lost"

@@ -356,6 +356,7 @@ class ProcessHooks:
             descendants=self.descendants,
             cause=self.causes.cause,
             pipes=self._adopted.pipes if self._adopted else self._pipes_in_use(),
+            exitcodes=tuple(process.config.exitcodes),
         )
 
     def _pipes_in_use(self) -> tuple[int, ...]:
