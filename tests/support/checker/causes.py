@@ -292,13 +292,20 @@ class Causes:
             yield from self._after_failure(failure)
 
     def _new_release(self, run: Run) -> Iterator[Cause]:
-        """Yield a cause if a deployment has changed a completed job. A reversal repeats none."""
+        """Yield a cause if a deployment has changed a completed job or a program that had failed."""
         history = self._cluster.history
         is_changed = any(run.program in each.programs for each in history.releases)
-        if run.ending is not Ending.COMPLETED or not is_changed:
+        if not is_changed or not (run.ending is Ending.COMPLETED or run.has_failed):
             return
 
+        # A reversal repeats no job, and a later run has used up the chance of the new definition.
+        later = (
+            each for each in history.runs if (each.program, each.host) == (run.program, run.host)
+        )
+        next_s = min((each.start_s for each in later if each.start_s > run.end_s), default=NEVER)
         for before, load in pairwise(each for each in history.loads if each.host == run.host):
+            if run.has_failed and load.at_s > next_s:
+                return
             if load.is_by_deployment and load.release > before.release and load.at_s >= run.end_s:
                 yield self._cause(Kind.REPLACEMENT, load.at_s, run)
                 return

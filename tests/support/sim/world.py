@@ -399,10 +399,22 @@ class World:
                     self.operators.responded(agent, output)
                 case AppendRecord(HostLost(left=False) as lost) if lost not in self._declared:
                     self._declared.add(lost)
-                    self.history.losses.append(recorded.HostLoss(lost.address, now_s))
+                    self.history.losses.append(
+                        recorded.HostLoss(lost.address, self._lost_s(agent, lost))
+                    )
                 case Publish(AddressStatus(state=state)) if state in ISOLATED_STATES:
                     self._note_fence()
         self.published.after(agent, outputs)
+
+    def _lost_s(self, agent: Agent, lost: HostLost) -> float:
+        """Return since when a master may have treated a host as dead that it now declares lost."""
+        # A new master replaces the programs of a fenced host at once. If it has never received
+        # their states, it has nothing to declare until a peer reports that host.
+        if self._fences is not None and not lost.processes:
+            states = {each.address_name: each.state for each in agent.core.addresses()}
+            if states[lost.address] in ISOLATED_STATES:
+                return max(self._fences.start_s, agent.started_s)
+        return self.scheduler.now_s
 
     def _note_fence(self) -> None:
         """Record that hosts are fenced from now until the operator lifts all fences."""
