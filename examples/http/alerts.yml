@@ -88,12 +88,13 @@ groups:
           max by (code) (supvisors_warnings_by_code{
           code!~"process_down|process_quit|crash_loop|keeps_failing|check_failed|copy_failed|copy_missing",
           code!~"host_silent|host_shut_down|host_fenced|agent_down|no_quorum|supervisord_not_responding",
+          code!~"awaiting_hosts|election_split|election_in_progress",
           code!~"hook_failing|hook_invalid|job_failed|update_failed|update_overdue"}) > 0
         for: 5m
         annotations:
           summary: "The warning {{ $labels.code }} has lasted five minutes; see 'supvisors status'"
       - alert: SupvisorsClusterUnhealthy
-        # This fires only if neither a pause nor a more specific alert explains the status.
+        # This does not fire while any application is paused, or while a more specific alert is pending or firing.
         expr: >
           max(supvisors_cluster_health{status=~"Degraded|Down"}) == 1
           unless on () supvisors_application_paused == 1

@@ -276,8 +276,9 @@ HOOK_OPTIONS: Final = (
         "Maximum number of messages that each host sends through this hook per unit of time.",
         default_text="60/min",
         details=(
-            "Notifications above the limit are combined into one summary message. In that "
-            "message, the template variable `on` has the value `summary`."
+            "Notifications above the limit are combined into one summary message, except for the "
+            "latest message of each alarm or warning. In the "
+            "summary, the template variable `on` has the value `summary`."
         ),
     ),
     Option(

@@ -126,6 +126,10 @@ def _read_headers(
             problem = "a header has only the attribute name, with letters, digits, _ and -"
         elif not _HEADER_VALUE.fullmatch(child.text):
             problem = f"the value must have 1 to {_HEADER_MAX} ASCII characters, and no line break"
+        elif "%(ENV_" in child.text and isinstance(child.line, OptionLine):
+            problem = "the value uses a variable that is not set in supervisord's environment"
+            diagnostics.add_error(child.line, path, problem, "Set it, and restart supervisord")
+            continue
         elif name == "Host" and not _HOST.fullmatch(child.text):
             problem = "the value of Host must have the form HOST or HOST:PORT"
         elif name in headers:

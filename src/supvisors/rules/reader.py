@@ -324,7 +324,7 @@ def _is_valid_pattern(text: str) -> bool:
 
 
 def _shown(name: str, value: str) -> str:
-    """Return the value of an unknown name, unless that may be a command or a check."""
+    """Return the value to quote in the error for an unknown name, or '' if it may be a secret."""
     harmless = (*_ROWS["application"], *_ROWS["program"], "name", "pattern")
     closest = get_close_matches(name, (*harmless, *CHECK_ELEMENTS, "header"), n=1)
     return value if closest and closest[0] in harmless else ""

@@ -12,7 +12,15 @@ import pytest
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import WarningBody
 from supvisors.daemon.log import Log
-from supvisors.domain.model import AddressState, AddressStatus, AlarmState, AlarmStatus
+from supvisors.domain.model import (
+    AddressState,
+    AddressStatus,
+    AlarmState,
+    AlarmStatus,
+    ProcessFacts,
+    ProcessState,
+    ProcessStatus,
+)
 from supvisors.domain.notice import Notice, by_id
 from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.notification import Notification
@@ -47,7 +55,7 @@ class Hosts:
         self.now_ms = 10**12
         self.sent: list[Notification] = []
         self.saved = {name: HookState() for name in "abc"}
-        self._clusters = {name: Cluster() for name in "abc"}
+        self.clusters = {name: Cluster() for name in "abc"}
         self._watches: dict[str, ClusterWatch] = {}
         for name in "abc":
             self.restart(name)
@@ -57,7 +65,7 @@ class Hosts:
         saved = msgspec.json.decode(msgspec.json.encode(self.saved[name]), type=HookState)
         self.saved[name] = saved
         self._watches[name] = ClusterWatch(
-            self._clusters[name],
+            self.clusters[name],
             ["alarm", "warnings"],
             saved.known,
             saved.alerts,
@@ -82,7 +90,7 @@ class Hosts:
         for _ in range(seconds):
             self.now_ms += 1000
             for name in side:
-                cluster = self._clusters[name]
+                cluster = self.clusters[name]
                 cluster.apply(AlarmStatus("shop", AlarmState[alarm]))
                 for peer in "abc":
                     state = AddressState.RUNNING if peer in side else AddressState.SILENT
@@ -256,6 +264,13 @@ def test_alerts_are_withdrawn_if_the_receiver_is_back_just_before_the_master() -
 def test_alarms_during_a_rolling_reboot_name_the_host_and_end_at_once() -> None:
     hosts = Hosts()
     off = {"subject": "host:c", "code": "host_shut_down", "processes": []}
+    hosts.run(3, alarm="DOWN", problems=[CRASH, off])
+    hosts.run(5)
+    assert "shut down" not in hosts.sent[0].text, "shop did not run on c"
+
+    hosts.sent.clear()
+    stopped = ProcessStatus("shop", "web", ProcessState.STOPPED, True, 0)
+    hosts.clusters["a"].apply(stopped, ProcessFacts(cause="shutdown"))
     for _ in range(6):
         hosts.run(3, alarm="DOWN", problems=[CRASH, off])
         hosts.run(5)

@@ -292,7 +292,7 @@ class Causes:
             yield from self._after_failure(failure)
 
     def _new_release(self, run: Run) -> Iterator[Cause]:
-        """Yield a cause if a deployment has changed a completed job or a program that had failed."""
+        """Yield a cause if a deployment has changed a completed job or a failed program."""
         history = self._cluster.history
         is_changed = any(run.program in each.programs for each in history.releases)
         if not is_changed or not (run.ending is Ending.COMPLETED or run.has_failed):

@@ -310,6 +310,7 @@ def test_a_schedule_beside_a_program_switches_it_off_unless_it_is_evidently_a_se
         'exec="redis-cli -a %(ENV_WORD)s ping"',
         "tcp=redis://:%(ENV_WORD)s@localhost",
         "tcp=1 timeout=%(ENV_WORD)s",
+        "http=http://localhost/ header=Key:%(ENV_NOT_SET)s",
         "http=http://me:[%(ENV_WORD)s]@localhost/",
         'http="http://localhost/a %(ENV_WORD)s"',
         'http=http://localhost/ Header="Authorization: Bearer %(ENV_WORD)s"',

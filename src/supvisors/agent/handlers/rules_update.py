@@ -64,7 +64,7 @@ def check_sections(context: CommandContext, texts: Mapping[str, str]) -> Checked
 
 def adopt_rules(context: CommandContext, groups: GroupSections) -> Deferred[bool] | None:
     """Store the rule options of this host's groups that have none yet; return None if all have."""
-    # Such an agent would send the placeholder in place of a token, and restart a healthy service.
+    # An agent of 3.0.0b1 would send the placeholder as the token, and restart a healthy service.
     if any(version == "3.0.0b1" for _, version in context.view.versions):
         groups = {name: tuple(map(_without_hidden_checks, each)) for name, each in groups.items()}
 

@@ -152,7 +152,8 @@ class ProcessDiagnosis:
         serving = cache(self._serving_pools)
         found = [self._with_impact(e, serving) for e in self._of_suspects(commands, down_hosts)]
 
-        # No command can restart a program that has crashed during a stall, so only the host warns.
+        # A process that has crashed during a stall gets no warning, because no command can restart
+        # it. The warning about its host explains it.
         stalled = [self._with_impact(each, serving) for each in self._stalled()]
         crashed = {each.subject for each in stalled if each.is_down}
         found = [each for each in found if each.subject not in crashed]

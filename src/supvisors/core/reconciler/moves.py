@@ -444,7 +444,7 @@ class Moves:
         if not home or missing.live_runs or any(name in missing.candidates for name in home):
             return False
 
-        # No failover has led here. An operator may have started the worker on this host by hand.
+        # Move only after a failover. Otherwise an operator may have chosen this host.
         if missing.run is None or not is_ended_by_host(missing.run):
             return False
 

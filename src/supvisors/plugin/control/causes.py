@@ -33,7 +33,7 @@ class Causes:
 
     Attributes:
         cause: `BY_NOTHING` before the first start or stop.
-        restarts: the number of automatic restarts and retries since the last other start.
+        restarts: the number of automatic restarts and retries. Any other start resets it.
         is_counted_restart: the next start counts as an automatic restart, because it follows a
             failed health check, or is a retry or an `autorestart` that the master performs.
         is_automatic: True while Supervisor's `transition` runs, which performs `autostart`,

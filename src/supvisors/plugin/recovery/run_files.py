@@ -129,7 +129,7 @@ class RunFiles:
     # --- writing ---------------------------------------------------------------------------
 
     def open_event_marker(self) -> bool:
-        """Open the marker for this supervisord, and return whether its predecessor lost no events.
+        """Set the marker to `events.open`; return whether the last supervisord lost no events.
 
         The result is False if that is unknown, because `state_dir` is off, fails or hangs.
         """

@@ -683,8 +683,8 @@ def _is_final(run: Run) -> bool:
     if run.is_alive:
         return False
 
-    # `supervisorctl restart` can start any other program again without the agent. The master would
-    # replace a self-fenced one when its permit expires, although an operator has stopped it.
+    # A local stop is final only for a self-fenced program, which cannot start without the agent.
+    # If it were not reported, the master would replace the program when its permit expires.
     if run.phase in (Phase.STOPPED_LOCALLY, Phase.STOPPED_BY_UPDATE):
         return run.self_fence_s > 0
     return run.phase in _FINAL

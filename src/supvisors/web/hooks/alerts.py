@@ -46,8 +46,8 @@ class Alert(msgspec.Struct):
         event_s: the time of the application's last process event before the message.
         is_in_doubt: the notifier was lost, and may not have sent the message.
         is_provisional: this host had no master when it queued the message, and may withdraw it.
-        relapses: how many times in a row the same `culprit` has made the state worse.
-        respite_ms: the longest improvement between those relapses.
+        repeat_count: how many times in a row the same `failed_process` has made the state worse.
+        longest_recovery_ms: the longest improvement between those times.
     """
 
     state: str = _ENDED
@@ -59,21 +59,25 @@ class Alert(msgspec.Struct):
     is_in_doubt: bool = False
     is_provisional: bool = False
     application: str = ""
-    culprit: str = ""
-    relapses: int = 0
-    respite_ms: int = 0
+    failed_process: str = ""
+    repeat_count: int = 0
+    longest_recovery_ms: int = 0
 
     def change(self, now_ms: int, condition: Condition) -> None:
         """Record a new state."""
         if _is_worse(condition.state, self.state):
             lasted_ms = now_ms - self.changed_ms
-            if self.culprit and condition.culprit == self.culprit and lasted_ms < FAILURE_GAP_MS:
-                self.relapses += 1
-                self.respite_ms = max(self.respite_ms, lasted_ms)
+            if (
+                self.failed_process
+                and condition.failed_process == self.failed_process
+                and lasted_ms < FAILURE_GAP_MS
+            ):
+                self.repeat_count += 1
+                self.longest_recovery_ms = max(self.longest_recovery_ms, lasted_ms)
             else:
-                self.culprit = condition.culprit
-                self.relapses = 0
-                self.respite_ms = 0
+                self.failed_process = condition.failed_process
+                self.repeat_count = 0
+                self.longest_recovery_ms = 0
         self.state = condition.state
         self.text = condition.text
         self.application = condition.application
@@ -112,7 +116,7 @@ class AlertWatch:
                 alert.is_in_doubt = True
 
     def claim(self, now_ms: int, summary: ClusterSummary) -> None:
-        """Own the present problems, which no host has reported if this notifier was down."""
+        """Take ownership of the current alerts, which no host sent while this notifier was down."""
         for key in self._present(summary):
             self._alerts.setdefault(key, Alert(changed_ms=now_ms)).is_own = True
 
@@ -169,7 +173,7 @@ class AlertWatch:
         found = conditions.warning_conditions(summary) if "warnings" in self._headers else {}
         if "alarm" in self._headers:
             for name, alarm in self._cluster.alarms.items():
-                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, summary)
+                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, summary, self._cluster)
         return found
 
     def _conditions(
@@ -222,7 +226,8 @@ class AlertWatch:
         if now_ms < self._observed[key][1] + CLEAR_MS:
             return False
 
-        # Its queues withdraw a provisional message, which the master may have recorded as sent.
+        # This host discards its undelivered provisional messages, but the master may assume that
+        # they were sent. The alert is therefore sent again if its problem persists.
         sees_cluster = conditions.sees_cluster(summary)
         is_confirmed = alert.is_provisional and sees_cluster and alert.state == condition.state
         must_send = self._update(now_ms, key, condition) or is_confirmed
@@ -264,8 +269,8 @@ def _delay_ms(alert: Alert, state: str) -> int:
         return 0
 
     # A service that crashes every few minutes has one incident, although it works in between.
-    if alert.relapses >= FAILURES_MIN - 1:
-        return min(max(CLEAR_MS, 2 * alert.respite_ms), FAILURE_GAP_MS)
+    if alert.repeat_count >= FAILURES_MIN - 1:
+        return min(max(CLEAR_MS, 2 * alert.longest_recovery_ms), FAILURE_GAP_MS)
 
     # An application often passes through DEGRADED while it recovers.
     return CLEAR_MS if alert.state == "RAISED" or state == "DEGRADED" else 0

@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import WarningBody
-from supvisors.domain.model import AlarmStatus
+from supvisors.domain.model import AlarmStatus, CauseCode
 from supvisors.domain.notice import (
     APPLICATION_PAUSED,
     HTTP_NOT_ANSWERING,
@@ -46,14 +46,14 @@ class Condition(NamedTuple):
 
     Attributes:
         is_shared: every host sees it. A clock skew, for example, depends on the observer.
-        culprit: for an alarm that a failing process has caused, the subject of that process.
+        failed_process: for an alarm that a failing process has caused, the subject of that process.
     """
 
     state: str
     text: str
     application: str = ""
     is_shared: bool = True
-    culprit: str = ""
+    failed_process: str = ""
 
 
 def application_of(warning: WarningBody) -> str:
@@ -128,7 +128,7 @@ def unrecovered(summary: ClusterSummary, alerts: Collection[str]) -> Iterator[st
                 yield alert_id(WarningBody(id="", code="process_down", subject=subject))
 
 
-def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary) -> Condition:
+def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluster) -> Condition:
     """Return the condition of a failed application, with a text that names the main cause."""
     name = alarm.application_name
     problems = [each for each in summary.problems if _processes_of(name, each)]
@@ -137,13 +137,14 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary) -> Condition:
     problems.sort(key=lambda each: (not each["subject"].startswith("host:"), not each["hint"]))
     causes = [_describe(name, each, summary) for each in problems[:1]]
     subject = problems[0]["subject"] if problems else ""
-    culprit = subject if subject.startswith("process:") else ""
+    failed_process = subject if subject.startswith("process:") else ""
 
-    # A shutdown stops its programs properly, so its problem does not list those that now move.
+    # The problem `host_shut_down` lists no processes that stopped normally, so add the host here.
     off = [each["subject"] for each in summary.problems if each["code"] == "host_shut_down"]
-    if off and culprit and not problems[0]["hint"]:
+    facts = cluster.facts.get(failed_process.removeprefix("process:"))
+    if off and facts is not None and facts.cause == CauseCode.SHUTDOWN:
         causes.insert(0, _HOST_EVENTS["host_shut_down"].format(off[0].partition(":")[2]))
-        culprit = ""
+        failed_process = ""
 
     if not summary.master:
         causes.append(f"reported by {summary.address}, which has no master and may be cut off")
@@ -151,7 +152,7 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary) -> Condition:
     text = f"{name} is {alarm.state.name.lower()}"
     if causes:
         text += f": {'; '.join(causes)}"
-    return Condition(alarm.state.name, text, name, culprit=culprit)
+    return Condition(alarm.state.name, text, name, failed_process=failed_process)
 
 
 def _processes_of(application: str, problem: Mapping[str, Any]) -> list[Mapping[str, Any]]:

@@ -36,7 +36,7 @@ from supvisors.wire.sync.cluster import Cluster
 MEDIA_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 #: Shorter than Prometheus's default scrape timeout of 10 s.
 AGENT_TIMEOUT_S: Final = 8.0
-#: The warnings that have an alert rule of their own. Their series exist even while they are 0.
+#: The warning codes whose series exist even while they are 0.
 ALERTING_CODES: Final = ("supervisord_not_responding", "hook_failing", "update_failed")
 
 #: The labels and help text of each metric, by name without the prefix `supvisors_`.
@@ -106,7 +106,7 @@ METRICS: Final = {
     "process_up": ("application process", "1 if the process is RUNNING on this host, otherwise 0."),
     "process_restarts_total": (
         "application process",
-        "Automatic restarts and retries since the last other start on this host.",
+        "Automatic restarts and retries on this host. Any other start resets the count.",
     ),
     "process_last_exit_code": (
         "application process",
