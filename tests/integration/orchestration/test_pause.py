@@ -180,3 +180,16 @@ def test_supervisorctl_shutdown_warns_if_it_takes_the_quorum_away(scenario: Scen
     assert shut_down("alpha") == "Shut down\n"
     scenario.wait_master("beta", "gamma")
     assert_mentions(shut_down("beta"), "Shut down", "supvisors pause batch shop")
+
+
+def test_program_that_was_adopted_during_a_pause_survives_the_resume(scenario: Scenario) -> None:
+    start(scenario)
+    scenario.supvisors("alpha").pause("shop")
+    scenario.hosts.signal_supervisord("gamma", signal.SIGKILL)
+    scenario.hosts.by_name["gamma"].wait_ended()
+    scenario.boot("gamma")
+    scenario.wait_master()
+
+    scenario.supvisors("alpha").resume("shop")
+    scenario.assert_never(lambda: not scenario.running_on(DB), "a guard kills it", SELF_FENCE_S + 3)
+    assert hosts_of_starts(scenario) == ["gamma"]

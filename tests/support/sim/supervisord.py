@@ -129,6 +129,8 @@ class Supervisord:
             self.runs.adopt(namespec, run)
         self._updates = 0
         self._is_watching_permit = False
+        #: The programs that this supervisord has given a new guard, even if it has adopted them.
+        self._guarded_again: set[str] = set()
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
         self._rng = rng
@@ -320,7 +322,8 @@ class Supervisord:
             for name, run in self._guarded_runs():
                 renewed_s = self._files.guards.get((name, run.incarnation, run.run_id), -math.inf)
                 is_valid = self._monotonic_s() < renewed_s + run.self_fence_s
-                if is_valid and run.incarnation == self.runs.incarnation:
+                is_own = run.incarnation == self.runs.incarnation or name in self._guarded_again
+                if is_valid and is_own:
                     self._files.guards[name, run.incarnation, run.run_id] = max(renewed_s, since_s)
             self._watch_permit()
             self._publish_reports()
@@ -339,6 +342,7 @@ class Supervisord:
             return
 
         self._files.guards.pop((name, run.incarnation, run.run_id), None)
+        self._guarded_again.add(name)
         self.runs.permit.change(name, command)
         self._watch_permit()
         self._publish_reports()
