@@ -127,6 +127,7 @@ def samples() -> list[Any]:
         endpoint=("localhost", 7000),
         ending=ClusterStop("restart", Cause(1, request=f"{NAME}#1")),
         permit_s=10,
+        crashed_pids=(7,),
     )
     command = RunCommand(cluster.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)

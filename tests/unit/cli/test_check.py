@@ -206,7 +206,7 @@ FINDINGS = {
     ),
     f"{BASE}auto_fense = true\n": (
         "fault",
-        ":8: [rpcinterface:supvisors] auto_fense = 'true': unknown option. If you meant "
+        ":8: [rpcinterface:supvisors] auto_fense: unknown option. If you meant "
         "auto_fence, correct the name.",
     ),
     f"{BASE}[supervisors]\nevent_port = 65002\n": (

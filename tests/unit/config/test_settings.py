@@ -330,7 +330,8 @@ def test_any_input_gives_settings_or_fully_described_errors(
         assert line.isprintable()
         assert line.startswith(FILE)
         assert printable(" ".join(problem.option.split())) in line
-        assert problem.value == options.get(problem.option, "")
+        is_unknown = problem.problem == "unknown option"  # its value may be a secret
+        assert problem.value == ("" if is_unknown else options.get(problem.option, ""))
         assert problem.problem
         assert line.endswith(printable(f"{' '.join(problem.hint.split())}."))
 
