@@ -144,18 +144,24 @@ class Supervisord:
         self._programs: dict[Key, Running] = {}
         self._ring: deque[tuple[TapRecord, tuple[ProcessInfo, ...]]] = deque(maxlen=RING_LENGTH)
         self._next_pid = rng.randrange(100, 30_000)
-        if known is not None:
+
+        if known is None:
+            self._load_random_groups()
+        else:
             self._add_processes(known)
             for info in self.tap.known.values():
                 self.tap.track(info)
             self.runs.programs.take_changes()
-            return
+
+    def _load_random_groups(self) -> None:
+        """Load some of the workload's groups, and schedule the programs with ``autostart``."""
+        workload, rng = self._workload, self._rng
         for group in sorted(workload.groups):
             if rng.random() < workload.has_group:
                 self._add_processes(self._new_infos(group))
         for key in list(self._programs):
             if rng.random() < workload.program(key).autostart:
-                schedule(rng.uniform(0.0, 2.0), partial(self._autostart, key))
+                self._schedule(rng.uniform(0.0, 2.0), partial(self._autostart, key))
 
     # --- the tap ---------------------------------------------------------------------------
 
