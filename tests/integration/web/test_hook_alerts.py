@@ -303,3 +303,21 @@ def test_a_pause_holds_the_end_of_a_warning_but_not_that_of_a_false_alarm() -> N
     hosts.run(20, "c", "DOWN")
     hosts.run(60, notices=[PAUSE])
     assert hosts.states == "RAISED DOWN HEALTHY"
+
+
+@pytest.mark.parametrize("away", ["a", "c"])
+@pytest.mark.parametrize(("servers", "ends"), [("abc", 1), ("ac", 2)])
+def test_a_returning_host_repeats_an_end_only_if_another_may_have_missed_the_alert(
+    away: str, servers: str, ends: int
+) -> None:
+    hosts = Hosts()
+    name = "supvisors_http"
+    for cluster in hosts.clusters.values():
+        cluster.apply(ProcessStatus(name, name, ProcessState.RUNNING, True, 0, tuple(servers)))
+
+    others = "abc".replace(away, "")
+    hosts.run(20, "abc", "DOWN")
+    hosts.run(20, away, "DOWN")
+    hosts.run(20, others)
+    hosts.run(60, others + away)
+    assert hosts.states.split() == ["DOWN", *["HEALTHY"] * ends]

@@ -6,12 +6,13 @@ the differences. The other hosts only record them, so that each can continue as 
 
 A host *owns* the alerts that were open while it was the notifier. It may have been cut off, so that
 no other host knows of them. When it follows another master, it therefore corrects each of its
-alerts once, and then leaves it to that master.
+alerts once, and then leaves it to that master. That is unnecessary for an alert that all hosts have
+recorded, whose end any master sends.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final
 
 import msgspec
@@ -32,6 +33,8 @@ RAISE_MS: Final = 3_000
 CLEAR_MS: Final = 10_000
 #: The notifier has sent a change within this time after another host has seen it.
 SENDING_MS: Final = 2_000
+#: Every HTTP server has recorded a state that it has observed for this long.
+RECORDING_MS: Final = RAISE_MS + SENDING_MS
 #: How long the record of an ended alert is kept.
 KEEP_MS: Final = 24 * 3600_000
 _ENDED: Final = ""
@@ -45,6 +48,7 @@ class Alert(msgspec.Struct):
         state: that of the condition, or '' after its end.
         event_s: the time of the application's last process event before the message.
         is_in_doubt: the notifier was lost, and may not have sent the message.
+        is_known_to_all: all hosts have seen this state, and this host has nothing left to deliver.
         is_provisional: this host had no master when it queued the message, and may withdraw it.
         repeat_count: how many times in a row the same `failed_process` has made the state worse.
         longest_recovery_ms: the longest improvement between those times.
@@ -57,6 +61,7 @@ class Alert(msgspec.Struct):
     event_s: int = 0
     is_own: bool = False
     is_in_doubt: bool = False
+    is_known_to_all: bool = False
     is_provisional: bool = False
     application: str = ""
     failed_process: str = ""
@@ -82,6 +87,7 @@ class Alert(msgspec.Struct):
         self.text = condition.text
         self.application = condition.application
         self.changed_ms = now_ms
+        self.is_known_to_all = False
 
 
 class AlertWatch:
@@ -90,6 +96,9 @@ class AlertWatch:
     Args:
         alerts: the records by ID, which the caller saves whenever `revision` has changed.
         timestamp_of: returns a timestamp of a change that is equal on all hosts, or 0.
+
+    Attributes:
+        has_backlog: a hook of this host has messages to deliver. The caller keeps it up to date.
     """
 
     def __init__(
@@ -100,6 +109,7 @@ class AlertWatch:
         timestamp_of: Callable[[Body], int],
     ) -> None:
         self.revision = 0
+        self.has_backlog = False
         self._cluster = cluster
         self._headers = headers
         self._alerts = alerts
@@ -117,6 +127,8 @@ class AlertWatch:
 
     def claim(self, now_ms: int, summary: ClusterSummary) -> None:
         """Take ownership of the current alerts, which no host sent while this notifier was down."""
+        for alert in self._alerts.values():
+            alert.is_known_to_all = False
         for key in self._present(summary):
             self._alerts.setdefault(key, Alert(changed_ms=now_ms)).is_own = True
 
@@ -148,6 +160,9 @@ class AlertWatch:
         if not notifier:
             return
 
+        if current and conditions.sees_cluster(summary):
+            self._update_known_to_all(current, is_notifier=notifier == summary.address)
+
         for key, condition in current.items():
             alert = self._alerts.setdefault(key, Alert())
             was_open = alert.state != _ENDED
@@ -157,6 +172,7 @@ class AlertWatch:
             else:
                 must_send = self._follow(now_ms, key, condition, summary)
             if must_send:
+                alert.is_known_to_all = False
                 alert.is_provisional = not conditions.sees_cluster(summary)
                 yield msgspec.structs.replace(
                     _notification(key, alert),
@@ -168,6 +184,26 @@ class AlertWatch:
                 self.revision += 1
             if alert.state == _ENDED and now_ms >= alert.changed_ms + KEEP_MS:
                 del self._alerts[key]
+
+    def _update_known_to_all(self, current: Mapping[str, Condition], *, is_notifier: bool) -> None:
+        begin_ms, end_ms = conditions.period_with_all_servers(self._cluster)
+        for key in current.keys() & self._alerts.keys():
+            alert = self._alerts[key]
+            condition = current[key]
+            was_known = alert.is_known_to_all
+
+            # The other hosts may record a change that this notifier is still holding back.
+            if condition.state != alert.state and is_notifier:
+                alert.is_known_to_all = False
+
+            is_settled = condition.state == alert.state and condition.is_shared
+            is_delivered = not (self.has_backlog or alert.is_provisional)
+            since_ms = max(begin_ms, self._observed[key][1])
+            if is_settled and is_delivered and since_ms + RECORDING_MS < end_ms:
+                alert.is_known_to_all = True
+
+            if alert.is_known_to_all != was_known:
+                self.revision += 1
 
     def _present(self, summary: ClusterSummary) -> dict[str, Condition]:
         found = conditions.warning_conditions(summary) if "warnings" in self._headers else {}
@@ -217,6 +253,8 @@ class AlertWatch:
         """Update a record while another host is the notifier, and return whether to send it."""
         alert = self._alerts[key]
         alert.is_in_doubt = False
+        if alert.is_known_to_all:
+            alert.is_own = False
         if not alert.is_own:
             if condition.is_shared:
                 self._update(now_ms, key, condition)

@@ -83,6 +83,15 @@ def cannot_deliver(host: str, summary: ClusterSummary, cluster: Cluster) -> bool
     return any(each["code"] in ("hook_failing", HTTP_NOT_ANSWERING) for each in own)
 
 
+def period_with_all_servers(cluster: Cluster) -> tuple[int, int]:
+    """Return from when to when the HTTP servers of all hosts have run, in Unix ms, or (0, 0)."""
+    server = cluster.processes.get(_HTTP_SERVER)
+    hosts = cluster.addresses.values()
+    if server is None or len(server.addresses) < len(hosts):
+        return 0, 0
+    return 1000 * server.last_event_time_s, min((each.local_time_ms for each in hosts), default=0)
+
+
 def alert_id(warning: WarningBody) -> str:
     """Return the ID of a warning's alert, which is the same for all phases of its problem."""
     if problem := PROBLEM_OF_PHASE.get(warning["code"]):

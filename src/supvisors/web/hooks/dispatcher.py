@@ -110,6 +110,8 @@ class HookDispatcher:
             is_following = sees_cluster(change) and change.master != change.address
             for queue in self._queues.values():
                 queue.set_role(is_following=is_following)
+            backlogs = (queue.backlog.waiting for queue in self._queues.values())
+            self._cluster_watch.alerts.has_backlog = any(backlogs)
             self._enqueue(self._cluster_watch.handle_summary(now_ms(), change))
             for name, damper in self._dampers.items():
                 for notification in damper.settled(now_ms()):
