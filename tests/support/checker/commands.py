@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from tests.support.checker.causes import Causes
 from tests.support.checker.health import has_requirements_met
 from tests.support.checker.history import NEVER, Action, Command, Ending, Result, Run
+from tests.support.checker.pauses import is_kept_by_pause
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
 from tests.support.checker.slots import RESTART_ACTIONS, HistoryView, Slot
@@ -218,6 +219,7 @@ def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
             and slot.rule.single
             and cluster.timeline.calm_after(drain.acknowledged_s) < run.start_s
             and not cluster.is_manual(slot, run)
+            and not is_kept_by_pause(cluster, slot, run)
             and not slot.failed_hosts  # a program that fails everywhere else returns
         ):
             detail = f"{run} was placed on a drained host, after {drain}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tests.support.checker.history import Ending, Pause
+from tests.support.checker.history import Ending, Pause, Run
 from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot
 
@@ -17,6 +17,19 @@ def check_pauses(cluster: HistoryView, report: Report) -> None:
                 if pause.confirmed_s < at_s < pause.resuming_s:
                     detail = f"{what}, although it was paused at {pause.confirmed_s:.2f} s"
                     report.add(Violation(Property.PAUSE, kind, at_s, detail))
+
+
+def is_kept_by_pause(cluster: HistoryView, slot: Slot, run: Run) -> bool:
+    """Return whether a run began during a pause, on the host of the slot's previous run."""
+    earlier = [each for each in slot.runs if each.start_s < run.start_s]
+    if not earlier or earlier[-1].host != run.host:
+        return False
+
+    return any(
+        pause.period.start_s <= run.start_s <= pause.period.end_s
+        for pause in cluster.history.pauses
+        if pause.application == slot.application
+    )
 
 
 def _interventions(
