@@ -128,6 +128,18 @@ def test_documented_python_example_receives_events(
         process.wait()
 
 
+def test_token_example_is_rejected_without_its_variable(tmp_path: Path) -> None:
+    (text,) = (text for _, text in blocks("ini") if "API_TOKEN" in text)
+    base = LiveHost(tmp_path)
+    base.write(supvisors="")
+    base.conf.write_text(f"{base.conf.read_text()}\n{text}")
+
+    done = run("check", "-c", base.conf)
+
+    assert done.returncode == 1
+    assert "header: the value uses a variable that is not set" in done.stdout
+
+
 @pytest.mark.parametrize(("page", "text"), blocks("ini"))
 def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str) -> None:
     base = LiveHost(tmp_path)
@@ -142,7 +154,7 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
     if "address_list" in text or "state_dir" in text:  # the page says that keys are needed then
         words.insert(0, ["keys", "init"])
     for command in words:
-        done = run(*command, "-c", base.conf)
+        done = run(*command, "-c", base.conf, API_TOKEN="set-as-the-page-says")
         assert done.returncode == 0, done.stdout + done.stderr
 
 
