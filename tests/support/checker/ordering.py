@@ -112,6 +112,13 @@ def _had_to_precede(cluster: HistoryView, slot: Slot, first: Run, run: Run) -> b
     """Return whether the first run of an earlier slot came too late, although it could start."""
     at_s = run.start_s
     moments_s = [at_s + step * cluster.deadlines.message_s for step in (-1, 0, 1)]
+
+    # With `failover`, nothing waits for an optional service that is stopping (docs/failover.md).
+    rule = slot.rule
+    is_optional_service = rule.has_failover and not (rule.required or rule.wait_exit)
+    if is_optional_service and first.start_s < at_s and first.stopping_s <= at_s:
+        return False
+
     return (
         first.start_s >= moments_s[0]
         and min(slot.ready_s(first), slot.overdue_s(first), first.end_s) > at_s
