@@ -113,7 +113,7 @@ def test_a_changed_check_is_tested_against_the_running_process(
         wait_for(lambda code=code: not hosts.warnings_with("alpha", code))  # type: ignore[misc]
 
     write(hosts, program("web", "liveness = tcp=none"), "gamma")
-    assert_mentions(update(hosts, 1), "gamma", "supervisord.conf:", "'none'")
+    assert_mentions(update(hosts, 1), "gamma", "supervisord.conf:", "the port is not a number")
 
 
 def test_a_check_that_is_corrected_passes_and_one_that_cannot_work_does_not(
