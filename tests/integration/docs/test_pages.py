@@ -154,7 +154,7 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
     if "address_list" in text or "state_dir" in text:  # the page says that keys are needed then
         words.insert(0, ["keys", "init"])
     for command in words:
-        done = run(*command, "-c", base.conf, API_TOKEN="set-as-the-page-says")
+        done = run(*command, "-c", base.conf, API_TOKEN="example-token")
         assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -26,16 +26,16 @@ def shared_check(expanded: str, written: str) -> str:
     if expanded == written:
         return expanded
     try:
-        words = shlex.split(expanded)
+        arguments = shlex.split(expanded)
     except ValueError:
         return expanded  # the agent rejects an invalid check, and does not send it to other hosts
-    return shlex.join(_shared_word(word, written) for word in words)
+    return shlex.join(_shared_argument(argument, written) for argument in arguments)
 
 
-def _shared_word(word: str, written: str) -> str:
-    name, _, value = word.partition("=")
+def _shared_argument(argument: str, written: str) -> str:
+    name, _, value = argument.partition("=")
     if value in written:
-        return word
+        return argument
 
     if name == "log":
         return f"log={HIDDEN_TEXT}"
@@ -45,4 +45,4 @@ def _shared_word(word: str, written: str) -> str:
         return f"http={url[1]}/{HIDDEN_TEXT}"
 
     # A port, a time or the name of a section.
-    return word
+    return argument
