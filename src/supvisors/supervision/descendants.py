@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum, auto
 
-from supvisors.domain.runs import Instruction
+from supvisors.domain.runs import Instruction, Run
 from supvisors.supervision.pid_table import PidEntry
 from supvisors.supervision.process_group import ProcessGroup
 from supvisors.supervision.process_tree import ProcessTree
@@ -29,6 +29,20 @@ class MainExit(Enum):
     FINISHED = auto()
     #: It has outlived its supervisord, so its exit status is not available.
     UNKNOWN = auto()
+
+
+def may_end_descendants(instruction: Instruction, run: Run | None) -> bool:
+    """Return whether any exit of a program can end its descendants.
+
+    This needs no system call, so it spares most unmanaged programs a delay of their exit events.
+    """
+    is_controlled = instruction.is_managed or instruction.is_service or instruction.has_checks
+    return is_controlled or _is_self_fenced(instruction, run)
+
+
+def _is_self_fenced(instruction: Instruction, run: Run | None) -> bool:
+    # A child that survived a crash during a pause would run twice after the next failover.
+    return bool(instruction.self_fence_s or (run and run.self_fence_s))
 
 
 class Descendants:
@@ -51,11 +65,7 @@ class Descendants:
         self._instruction = instruction
         self._scan = scan
         self._processes = ProcessGroup(main.pid, main.descendants)
-
-        # A child that survived a crash during a pause would run twice after the next failover.
-        self._is_self_fenced = bool(
-            instruction.self_fence_s or (main.run and main.run.self_fence_s)
-        )
+        self._is_self_fenced = _is_self_fenced(instruction, main.run)
 
         # Health checks test all of a program's processes, and no part of a program with
         # `self_fence` may run twice. Any other program may keep a daemon in another group.

@@ -47,7 +47,7 @@ from supvisors.plugin.recovery.run_files import RunFiles
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.supervision import fence_guard
-from supvisors.supervision.descendants import Descendants, MainExit
+from supvisors.supervision.descendants import Descendants, MainExit, may_end_descendants
 from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.conditions import Rejection
 from supvisors.supervision.runs.tracker import RunTracker
@@ -683,6 +683,11 @@ class RunControl:
         Returns:
             whether `finish` is called later, from here.
         """
+        instruction = self.tracker.instruction(hooks.namespec)
+        may_end = may_end_descendants(instruction, self.tracker.run(hooks.namespec))
+        if not may_end and hooks not in self._families:
+            return False
+
         main_exit = _main_exit(hooks, status)
         descendants = self._families.get(hooks) or self._descendants_of(hooks, pid)
         if not descendants.stop(main_exit):
