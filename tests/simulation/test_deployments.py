@@ -14,6 +14,7 @@ from tests.support.sim.deployment_scenarios import (
     WEB,
     Script,
     fault,
+    split_pair,
     together,
 )
 from tests.support.sim.runs import WORLDS, run_world
@@ -142,6 +143,27 @@ def test_host_that_was_cut_off_reverts_when_it_returns_after_the_reversal() -> N
     world = play(Script(StepState.TESTING, event), REVERTED)
     assert world.history.deployments[0].ended_s < world.plan.heal_s
     assert releases(world) == [1, 1, 1]
+
+
+@pytest.mark.parametrize("healed_s", [10.0, 25.0], ids=["running", "ended"])
+@pytest.mark.parametrize(("updated", "other"), [("alpha", "beta"), ("beta", "alpha")])
+def test_deployment_survives_the_meeting_of_two_masters(
+    updated: str, other: str, healed_s: float
+) -> None:
+    world = split_pair(updated, "", healed_s)
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+    assert [each.state for each in world.history.deployments] == [SUCCEEDED]
+    assert reported(world) == [other]
+
+
+@pytest.mark.parametrize("updated", ["alpha", "beta"])
+def test_rules_of_a_bad_release_are_reverted_after_two_masters_have_met(updated: str) -> None:
+    world = split_pair(updated, "never ready", healed_s=10.0)
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+    assert releases(world) == [1, 1]
+    assert {state.rules for state in world.history.host_states.values()} == {""}
 
 
 def test_host_that_reverts_just_before_the_confirmation_reverts_the_deployment() -> None:

@@ -239,9 +239,11 @@ def _check_request(request: Request) -> None:
 
 
 def _check_documents(request: Request) -> None:
-    is_deployment = request.action == "begin_deployment"
+    is_deployment = request.action in ("begin_deployment", "adopt_deployment")
     if is_deployment != (request.deployment is not None) or (request.steps and not is_deployment):
-        raise InvalidValueError("only a 'begin_deployment' request carries a deployment")
+        raise InvalidValueError("only a request to begin or adopt a deployment carries one")
+    if request.marks and request.action != "adopt_deployment":
+        raise InvalidValueError("only an 'adopt_deployment' request carries marks")
     if not is_deployment and (request.action == "apply_rules") != (request.rules is not None):
         raise InvalidValueError("an 'apply_rules' request must carry rules, and others must not")
     if request.rules is not None:

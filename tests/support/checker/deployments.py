@@ -36,10 +36,8 @@ def check_deployments(cluster: HistoryView, report: Report) -> None:
     history = cluster.history
     exemption = Exemption.PARTITION if _may_have_diverged(history) else None
     if running := [each for each in history.deployments if each.ended_s == NEVER]:
-        # When two masters meet, the table of one is discarded, with its deployments.
         for each in running:
-            violation = cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{each} never ends")
-            report.add(violation, None if each.is_stored else exemption)
+            report.add(cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{each} never ends"))
         return
 
     for deployment in history.deployments:

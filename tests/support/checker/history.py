@@ -438,8 +438,6 @@ class Deployment:
     state: str = "running"
     skipped: tuple[str, ...] = ()
     is_cancelled: bool = False
-    #: The last master has its record.
-    is_stored: bool = True
     reason: str = ""
 
     def __str__(self) -> str:

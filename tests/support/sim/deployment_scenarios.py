@@ -94,6 +94,28 @@ class Script:
         return self.when is progress.deployment.state or self.when is progress.steps["beta"].state
 
 
+def split_pair(updated: str, defect: str, healed_s: float) -> World:
+    """Return two disconnected hosts, of which one deploys `healed_s` before they meet again."""
+    (other,) = {"alpha", "beta"} - {updated}
+    begins_s = 40.0
+    cluster = replace(
+        _CLUSTER,
+        hosts=2,
+        rules={
+            "blog:web": replace(
+                _RULE, addresses=("alpha", "beta"), single=False, has_failover=False
+            )
+        },
+        colocated=(),
+        faults=(Fault(8.0, "cut off", ("beta",), begins_s + healed_s - 8.0),),
+    )
+
+    world = cluster.world()
+    world.deployer.missed = (other,)
+    world.scheduler.schedule(begins_s, partial(world.deployer.release, defect, changes_rules=True))
+    return world
+
+
 def fault(kind: str, host: str, for_s: float = 60.0) -> Event:
     """Return an event that injects a fault. It ends with all others at the latest."""
     return lambda world: world.inject(Fault(world.scheduler.now_s, kind, (host,), for_s))

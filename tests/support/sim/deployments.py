@@ -271,10 +271,6 @@ class Deployer:
             return
 
         view = masters[0].view
-        stored = {each.deployment.timestamp for each in view.deployments}
-        for timestamp, deployment in self._by_timestamp.items():
-            deployment.is_stored = timestamp in stored
-
         for name, host in self._hosts.items():
             if host.supervisord is not None:
                 states[name] = HostState(

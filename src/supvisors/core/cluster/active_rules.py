@@ -67,16 +67,11 @@ class ActiveRules:
     @property
     def is_ahead(self) -> bool:
         """Whether this director has rules that were committed without the table's master."""
-        coordinator = self._coordinator
-        local = self._addresses.local.name
-        if not coordinator.quorum.is_low or coordinator.directors.has_members:
-            return False
         record = self._table.stored.get(NO_STORED_RULES.key, NO_STORED_RULES)
         assert isinstance(record, RulesRecord), "the key determines the type"
-        # Rules from before this host was added belong to another cluster.
-        entry = coordinator.roster.get(local)
-        latest = max(record.timestamp, entry.stamp if entry is not None else 0)
-        return self.stored.timestamp > latest and coordinator.directors.includes(local)
+        return self._coordinator.has_missed_commit(
+            own_timestamp=self.stored.timestamp, table_timestamp=record.timestamp
+        )
 
     def replace(self, record: RulesRecord) -> None:
         """Activate and save the placement rules that the master has stored for the cluster.

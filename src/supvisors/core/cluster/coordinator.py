@@ -168,6 +168,23 @@ class Coordinator:
         if saved is not None and saved.promise is not None:
             self.leadership.restore(saved.promise.epoch)
 
+    @property
+    def may_have_two_masters(self) -> bool:
+        """Whether both sides of a partition can commit, so that one table is later discarded."""
+        return self.quorum.is_low and not self.directors.has_members
+
+    def has_missed_commit(self, *, own_timestamp: int, table_timestamp: int) -> bool:
+        """Return whether the table lacks a record that this director has from another master."""
+        if own_timestamp <= table_timestamp or not self.may_have_two_masters:
+            return False
+
+        # A record from before this host was added belongs to another cluster.
+        local = self._addresses.local.name
+        entry = self.roster.get(local)
+        if entry is not None and own_timestamp <= entry.stamp:
+            return False
+        return self.directors.includes(local)
+
     def flush_table(self) -> None:
         """Start to commit the master's queued writes to the replicated assignment table."""
         self.store.flush(may_change_voters=self.system_state.state not in ENDING)

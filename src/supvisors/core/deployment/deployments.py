@@ -155,6 +155,12 @@ class Deployments:
         """Return the committed records of the last few deployments, the oldest first."""
         return tuple(self._read(self._table.stored.get))
 
+    @property
+    def latest_timestamp(self) -> int:
+        """The timestamp of the latest committed deployment, or 0."""
+        records = (self._table.stored.get(("deployment", str(n), "")) for n in self._index)
+        return max((each.timestamp for each in records if isinstance(each, Deployment)), default=0)
+
     def take_changed(self) -> list[DeploymentRecords]:
         """Return the committed deployments whose own record has changed since the last call."""
         if not self._changed:
@@ -222,14 +228,48 @@ class Deployments:
         if replaced is not None:
             self._write([self._ended(replace(replaced, state=DeploymentState.REPLACED))])
 
+        self._delete_oldest(earlier)
+        self._driving = _Driving(self._clock.now, self._clock.now)
+        self._outbox.note("update begun", ("number", number), ("by", request.by))
+        return [deployment]
+
+    def adopt(self, request: Request) -> list[Deployment]:
+        """Store a later deployment of another master, and continue it; see `handover.py`.
+
+        Nothing is written while another deployment is running. The sender repeats its request.
+        """
+        adopted = request.deployment
+        assert adopted is not None, "the bus checks it"
+        earlier = self._read(self._table.get)
+        latest = earlier[-1].deployment if earlier else Deployment()
+        is_busy = bool(earlier) and not latest.state.has_ended
+        if is_busy or adopted.timestamp <= latest.timestamp:
+            return []
+
+        # A host has only one step that is not closed.
+        hosts = {step.host for step in request.steps}
+        for progress in earlier:
+            steps = (step for step in progress.steps.values() if not step.is_closed)
+            self._write(replace(step, is_closed=True) for step in steps if step.host in hosts)
+
+        # Both masters may have used the same number.
+        number = max(adopted.number, latest.number + 1)
+        adopted = replace(adopted, number=number, replaces=0)
+        self._write([adopted, *(replace(step, number=number) for step in request.steps)])
+        self._standbys.adopt(request.marks, number, after_timestamp=latest.timestamp)
+        self._desired.raise_timestamp(adopted.timestamp)
+
+        self._delete_oldest(earlier)
+        self._driving = _Driving(self._clock.now, self._clock.now)
+        self._outbox.note("update adopted from another master", ("number", number))
+        return [adopted]
+
+    def _delete_oldest(self, earlier: list[DeploymentRecords]) -> None:
+        """Delete as many of the earlier deployments as a new one displaces."""
         surplus_count = max(0, len(earlier) + 1 - KEPT_MAX)
         for old in earlier[:surplus_count]:
             self._write(Deletion(step.key) for step in old.steps.values())
             self._write([Deletion(old.deployment.key)])
-
-        self._driving = _Driving(self._clock.now, self._clock.now)
-        self._outbox.note("update begun", ("number", number), ("by", request.by))
-        return [deployment]
 
     def _take_over_steps(
         self, submitted: Iterable[HostStep], earlier: Iterable[DeploymentRecords]

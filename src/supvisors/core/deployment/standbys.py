@@ -119,6 +119,19 @@ class Standbys:
             if digest and not is_known:
                 self._write(mark)
 
+    def adopt(self, marks: Iterable[ReleaseMark], number: int, *, after_timestamp: int) -> None:
+        """Store the marks that another master has written since this one's last deployment.
+
+        Args:
+            number: the number that the other master's deployment has in this table.
+        """
+        for mark in marks:
+            known = self._table.get(mark.key)
+            if isinstance(known, ReleaseMark) and known.timestamp >= mark.timestamp:
+                continue
+            if mark.timestamp > after_timestamp:
+                self._write(replace(mark, number=number))
+
     def accept(self, host: str, group: str = "") -> bool:
         """Accept a host's definition of one group or of all; return whether any was outdated."""
         groups = [name for name in self._marks.of_host(host) if group in ("", name)]

@@ -21,6 +21,7 @@ from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.deployment.deployments import Deployments
+from supvisors.core.deployment.handover import DeploymentHandover
 from supvisors.core.deployment.standbys import Standbys
 from supvisors.core.explain.deployments import log_milestones
 from supvisors.core.explain.views import Views
@@ -104,7 +105,7 @@ class Orchestrator:
             the master's heartbeat.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only creates the components
         self,
         shared: Shared,
         coordinator: Coordinator,
@@ -163,6 +164,8 @@ class Orchestrator:
             restore_rules=restore_rules,
             standbys=self.standbys,
         )
+
+        self._handover = DeploymentHandover(coordinator, self.deployments)
 
         self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
         self.backups = Backups(
@@ -332,7 +335,18 @@ class Orchestrator:
             return self.deployments.begin(request, partial(self._store_rules, request))
         if request.action == "cancel_deployment":
             return self.deployments.cancel(request)
+        if request.action == "adopt_deployment":
+            return self._adopt_deployment(request)
         return self._store_rules(request)
+
+    def _adopt_deployment(self, request: Request) -> Written:
+        assert request.deployment is not None, "the bus checks it"
+        wall_ns = self._shared.clock.wall_ns
+        has_valid_marks = all(is_plausible_table_record(mark, wall_ns) for mark in request.marks)
+        if not has_valid_marks or not is_plausible_table_record(request.deployment, wall_ns):
+            text = "the update is dated too far in the future. Hint: check the hosts' clocks"
+            raise RequestRejectedError("FAILED", text)
+        return self.deployments.adopt(request)
 
     def _store_rules(self, request: Request) -> list[RulesRecord]:
         # A repair that needs no new rules must not follow a reversal that has just changed them.
@@ -490,6 +504,8 @@ class Orchestrator:
             self._exchange.handle_table_changes(keys)
             for key in keys:
                 self._handle_table_change(key)
+            if any(kind in ("deployment", "step", *MARK_KINDS) for kind, _, _ in keys):
+                self._handover.follow_table()
 
         for group, host, is_removal in self.slots.marks.take_changes():
             for process in self._shared.processes.members(group):
@@ -626,6 +642,7 @@ class Orchestrator:
         # Bring the input of `reconcile()` up to date.
         if is_tick:
             self._send_later_rules()
+            self._handover.tick()
         self._refresh_hosts(is_tick=is_tick)
         self._advance_permits(is_tick=is_tick)
 

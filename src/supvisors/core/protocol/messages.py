@@ -25,6 +25,7 @@ from supvisors.core.protocol.records import (
     DirectorRecord,
     HostStep,
     Machine,
+    ReleaseMark,
     RulesRecord,
     TableRecord,
 )
@@ -466,6 +467,7 @@ ActionWithoutName = Literal[
     "restore",
     "begin_deployment",
     "cancel_deployment",
+    "adopt_deployment",
     "pause",
     "resume",
 ]
@@ -550,7 +552,8 @@ class Request:
             scripts give on every host and in any order. It is accepted although an entry of
             `requires` is down, and it resumes the schedule of a job without running the job.
         deployment, steps: for `begin_deployment`, its options and what each host has read. The
-            master completes these records.
+            master completes these records. For `adopt_deployment`, those of another master.
+        marks: for `adopt_deployment`, that master's records of outdated hosts.
     """
 
     action: RequestAction
@@ -575,6 +578,7 @@ class Request:
     deployment: Deployment | None = None
     steps: tuple[HostStep, ...] = ()
     reason: Text = ""
+    marks: tuple[ReleaseMark, ...] = ()
 
     @property
     def is_large(self) -> bool:
