@@ -166,6 +166,20 @@ def test_rules_of_a_bad_release_are_reverted_after_two_masters_have_met(updated:
     assert {state.rules for state in world.history.host_states.values()} == {""}
 
 
+def test_host_that_reverts_a_failed_release_after_missing_its_repair_is_reported() -> None:
+    def repair_without_beta(world: World) -> None:
+        world.deployer.missed = ("beta",)
+        world.scheduler.schedule(16.0, world.deployer.release)
+
+    event = together(fault("cut off", "beta"), cancel_after_the_failover, repair_without_beta)
+    world = play(Script(StepState.TESTING, event, healed_s=50.0), SUCCEEDED)
+    assert releases(world) == [3, 1, 3]
+
+    alpha = world.hosts["alpha"].agent
+    assert alpha is not None
+    assert "host_outdated" in {each.code for each in alpha.view.notices}
+
+
 def test_host_that_reverts_just_before_the_confirmation_reverts_the_deployment() -> None:
     def crash_at_the_last_load(world: World) -> None:
         if releases(world) == [2, 2, 2]:

@@ -504,7 +504,7 @@ class Deployments:
         """Record which hosts a successful deployment has left behind."""
         loaded = {}
         examined = []
-        interrupted: dict[str, dict[str, str]] = {}
+        interrupted = self._pending_reversals()
 
         for host, step in progress.steps.items():
             changes = [each for each in step.changes if each.old != each.new]
@@ -517,6 +517,23 @@ class Deployments:
                     interrupted.setdefault(change.group, {})[host] = change.old
 
         self._standbys.record_deployment(progress.deployment.number, loaded, examined, interrupted)
+
+    def _pending_reversals(self) -> dict[str, dict[str, str]]:
+        """Return, by group and host, the digest to which a host reverts when it returns.
+
+        A host that was disconnected during a failed update last reported that update's release.
+        """
+        digests: dict[str, dict[str, str]] = {}
+        for progress in self._read(self._table.get):
+            for host, step in progress.steps.items():
+                if action_for(progress.deployment, step) is not StepAction.REVERT:
+                    continue
+
+                loaded = self._programs.loaded_digests(host)
+                for change in step.changes:
+                    if change.old and loaded.get(change.group, "") == change.new:
+                        digests.setdefault(change.group, {})[host] = change.old
+        return digests
 
     def _mark_failed_releases(self, progress: DeploymentRecords, seen: Observation) -> None:
         """Record the hosts that cannot revert, because their supervisord has loaded the files."""
