@@ -178,8 +178,16 @@ class ActionBody(TypedDict):
     params: dict[str, str | int | bool]
 
 
-class WarningBody(TypedDict):
-    """Identifies the text at the same position in `warnings`. The keys are those of a problem."""
+class _ProblemPart(TypedDict, total=False):
+    problem: str
+
+
+class WarningBody(_ProblemPart):
+    """Identifies the text at the same position in `warnings`.
+
+    `id`, `code` and `subject` are as in a problem. `problem` is the ID of the problem that includes
+    the warning, unless that has the cause `other`.
+    """
 
     id: str
     code: str

@@ -53,7 +53,7 @@ INDEX: Final = {
         "tail": ("commands.tail",
             "Show the end of a program's log. 'logs' does the same.", False),
         "why": ("commands.why",
-            "Explain why a program is in its current state.", True),
+            "Explain why an application or a program is in its current state.", True),
         "history": ("commands.history",
             "Show past crashes, host failures, elections and commands.", False),
         "what-if": ("commands.what_if",

@@ -140,7 +140,7 @@ def test_events_and_record_commands_connect_remotely_with_keys(
     public = run("keys", "client", "make", str(file)).stdout.strip()
     assert run("keys", "client", "add", "viewer", public, *conf).returncode == 0
     host.start()
-    there = ("--host", "127.0.0.9", "--port", str(host.event_port))
+    there = ("--connect", "127.0.0.9", "--port", str(host.event_port))
     keys = ("--server-key", server_key, "--key", str(file))
     one = ("--json", "--count", "1")
     done = run("events", "address", *there, *keys, *one)
@@ -183,7 +183,7 @@ def test_events_command_explains_why_it_cannot_connect(host: LiveHost, tmp_path:
     host.start()
 
     def why(*arguments: str) -> str:
-        places = ("--host", "127.0.0.9", "--port", str(host.event_port), "--key", str(file))
+        places = ("--connect", "127.0.0.9", "--port", str(host.event_port), "--key", str(file))
         done = run("events", *places, "--server-key", server_key, *arguments, "--seconds", "0.5")
         check_one_line(done, 1)
         return done.stderr
@@ -195,7 +195,7 @@ def test_events_command_explains_why_it_cannot_connect(host: LiveHost, tmp_path:
     assert f"supvisors keys client add NAME '{public}'" in why("--since", "1h")
     done = run("keys", "client", "add", "viewer", public, "-c", str(host.conf))
     assert done.returncode == 0, done.stderr
-    there = ("--host", "127.0.0.9", "--port", str(host.event_port))
+    there = ("--connect", "127.0.0.9", "--port", str(host.event_port))
     keys = ("--server-key", server_key, "--key", str(file))
     done = run("events", "address", *there, *keys, "--count", "1", "--json")
     assert json.loads(done.stdout)["header"] == "address", done.stderr

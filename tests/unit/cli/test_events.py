@@ -453,12 +453,14 @@ def test_writes_to_a_socket_that_is_shut_down_for_reading(publisher: Publisher) 
 
 def test_the_host_option_selects_the_host_to_connect_to(publisher: Publisher) -> None:
     there = ("--port", str(publisher.port), "--seconds", "0")
-    done = run("events", "--host", "localhost", *there)
+    done = run("events", "--connect", "localhost", *there)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
     check_one_line(
-        run("events", "--host", "::1", *there), 1, f"[::1]:{publisher.port}. Hint: check"
+        run("events", "--connect", "::1", *there), 1, f"[::1]:{publisher.port}. Hint: check"
     )
 
 
 def test_an_invalid_host_name_gives_a_one_line_error() -> None:
-    check_one_line(run("events", "--host", "a b", "--port", "1"), 1, "a b:1", "correct --host")
+    check_one_line(
+        run("events", "--connect", "a b", "--port", "1"), 1, "a b:1", "correct --connect"
+    )

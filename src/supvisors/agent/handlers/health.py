@@ -21,11 +21,12 @@ from supvisors.domain.notice import Notice, by_id
 def health_fields(view: ClusterView) -> AssessmentBody:
     """Return the health statuses, `problems` and `warning_details` for a status or a summary."""
     health = assess_health(view)
+    problems = group_problems(view)
     return {
         "cluster_health": health.cluster.value,
         "application_health": {name: level.value for name, level in health.applications.items()},
-        "problems": [_problem_body(each) for each in group_problems(view)],
-        "warning_details": _details(view.notices),
+        "problems": [_problem_body(each) for each in problems],
+        "warning_details": _details(view.notices, problems),
     }
 
 
@@ -42,11 +43,17 @@ def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[Notice]) -> d
     }
 
 
-def _details(notices: Iterable[Notice]) -> list[WarningBody]:
-    return [
-        {"id": key, "code": each.code, "subject": each.subject}
-        for key, each in by_id(notices).items()
-    ]
+def _details(notices: Iterable[Notice], problems: Iterable[Problem] = ()) -> list[WarningBody]:
+    diagnosed = (each for each in problems if each.cause != "other")
+    problem_ids = {warning: each.key for each in diagnosed for warning in each.warnings}
+
+    details = []
+    for key, notice in by_id(notices).items():
+        body = WarningBody(id=key, code=notice.code, subject=notice.subject)
+        if notice in problem_ids:
+            body["problem"] = problem_ids[notice]
+        details.append(body)
+    return details
 
 
 def _problem_body(problem: Problem) -> ClusterProblemBody:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from functools import partial
 from typing import Annotated
 
@@ -11,6 +12,7 @@ from supvisors.api.results import ControlBody, PlanBody
 from supvisors.api.table import HEALTHY_TIME_S
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
+from supvisors.cli.remote.failure_output import showing_failure_output
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import (
     AddressArgument,
@@ -110,7 +112,8 @@ def start(
     host only.
 
     The command waits until the programs are running, and also succeeds if they were already
-    running. If a program fails to start, it prints the reason and exits with status 1.
+    running. If a program fails to start, it prints the end of its output and the reason, and exits
+    with status 1.
 
     With --host, the program starts on that host. The command fails if the host is drained or
     unsuitable, or if the program may run only once and already runs elsewhere.
@@ -310,7 +313,8 @@ def _involves(agent: AgentClient, name: str, plan: PlanBody) -> bool:
 def _run(
     agent: AgentClient, call: partial[ControlBody], action: str, name: str, as_json: bool
 ) -> None:
-    outcome = with_progress(agent, call, f"{action} of {name}", partial(_involves, agent, name))
+    with nullcontext() if action == "stop" else showing_failure_output(agent, name):
+        outcome = with_progress(agent, call, f"{action} of {name}", partial(_involves, agent, name))
     for note in outcome["notes"]:
         print_error(f"note: {note}")
     print_result(call.func.__name__, True, printable(outcome["message"]), as_json)

@@ -55,13 +55,12 @@ def events(
             help=f"The kinds of event to show: {', '.join(HEADERS)}. The default is all.",
         ),
     ] = None,
-    hosts: Annotated[
-        list[str] | None,
+    publisher: Annotated[
+        str | None,
         typer.Option(
-            "--host",
-            metavar="HOST",
-            help="Show only the named host. Can be repeated. With --port or --key, this is instead "
-            "the machine to connect to.",
+            "--connect",
+            metavar="MACHINE",
+            help="Read the event port of this machine instead of the local one.",
         ),
     ] = None,
     port: PortOption = None,
@@ -104,14 +103,13 @@ def events(
     """
     chosen = _parse_headers(headers or [])
 
-    # `--host` is either the machine to connect to, or another name for the filter `--address`.
-    host = EVENT_HOST
-    if hosts:
-        names_event_port = port or key or hosts[-1] in (EVENT_HOST, "localhost")
-        if names_event_port:
-            host = hosts[-1]
-        else:
-            address = [*hosts, *(address or ())]
+    # In 3.0.0b1, these options connected to that host. A script must not silently read another.
+    if key and address and publisher is None:
+        raise typer.BadParameter(
+            "--host only selects the events of a host. Hint: name the machine to connect to "
+            f"with --connect {address[-1]}"
+        )
+    host = publisher or EVENT_HOST
 
     # Only the configured event port is known to belong to the supervisord of the configuration.
     is_configured_port = not port and host == EVENT_HOST

@@ -15,7 +15,7 @@ from supvisors.cli.commands import backup, directors, fleet, roster, update
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
-from supvisors.cli.remote.planned_move import confirm_move
+from supvisors.cli.remote.planned_move import confirm_move, print_new_hosts
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import YesOption, ask_user
@@ -67,8 +67,11 @@ def drain(
     restart.
     """
     agent = server.connect(conf)
-    confirm_move(agent, lambda: agent.plan_drain(address), yes=yes)
+    planned = confirm_move(agent, lambda: agent.plan_drain(address), yes=yes)
     with_progress(agent, lambda: agent.drain(address, wait=not no_wait), f"drain of {address}")
+    if planned and not (no_wait or as_json):
+        print_new_hosts(agent, planned)
+
     done = f"{address} is drained, until 'supvisors undrain {address}'"
     print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)
 

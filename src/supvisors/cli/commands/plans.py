@@ -10,6 +10,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.show.phrases import listed
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
 from supvisors.text.plain_text import printable
@@ -50,6 +51,22 @@ def print_plans(console: Console, found: Sequence[PlanBody], *, is_first: bool =
         ),
         is_first=is_first,
     )
+
+
+def print_plan_summary(console: Console, found: Sequence[PlanBody]) -> None:
+    """Print a line for the starts or stops that have one cause, followed by what they wait for."""
+    by_cause: dict[tuple[str, str], list[PlanBody]] = {}
+    for plan in found:
+        cause = plan["why"].removesuffix("".join(f"; {wait}" for wait in plan["waits"]))
+        by_cause.setdefault((plan["verb"], cause), []).append(plan)
+
+    console.print()
+    for (verb, cause), plans in by_cause.items():
+        names = listed(name for plan in plans for name in (*plan["active"], *plan["waiting"]))
+        doing = "starting" if verb == "start" else "stopping"
+        console.print(Text(printable(f"{doing} {names}: {cause}")))
+        for wait in dict.fromkeys(wait for plan in plans for wait in plan["waits"]):
+            console.print(Text(printable(f"  {wait}")))
 
 
 def _wrap_names(names: Sequence[str]) -> Text:

@@ -7,6 +7,7 @@ is not a terminal.
 from __future__ import annotations
 
 import json
+import math
 import signal
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -29,6 +30,13 @@ from supvisors.cli.remote.names import (
     namespec_of,
 )
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.causes import (
+    OWN_GROUPS,
+    CauseWarning,
+    headline,
+    warning_lines,
+    warnings_by_cause,
+)
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import (
     copies_text,
@@ -38,6 +46,7 @@ from supvisors.cli.show.health import (
     others_text,
     ready_text,
 )
+from supvisors.cli.show.phrases import ago
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -63,12 +72,10 @@ _INTENT_LABELS: Final = {
     "disabled": "disabled",
     "surplus": "scaled down",
 }
-#: The groups of the agent and of the HTTP server.
-OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
 #: If a process runs on more hosts than this, only the number of hosts is shown.
 HOSTS_LISTED_MAX: Final = 5
-#: The units for showing an age: the minimum age in seconds, the seconds per unit, and the name.
-AGE_UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
+#: A smaller age is shown with tenths of a second.
+RECENT_S: Final = 10
 #: The pause between two refreshes of `--watch`.
 WATCH_PERIOD_S: Final = 1.0
 
@@ -79,7 +86,11 @@ def status(
     show_all: Annotated[
         bool,
         typer.Option(
-            "--all", "-a", help="Also show Supvisors' own programs and the checksum of the rules."
+            "--all",
+            "-a",
+            "--verbose",
+            help="Show every warning, the states of the event interface, Supvisors' own programs "
+            "and the checksum of the rules.",
         ),
     ] = False,
     failed: Annotated[
@@ -122,7 +133,9 @@ def status(
 ) -> int:
     """Show the state of all hosts and programs, and any warnings.
 
-    The first line and the column HEALTH show Healthy, Progressing, Degraded or Down.
+    The first line describes the worst problem. The column HEALTH shows Healthy, Progressing,
+    Degraded or Down, or Stopped for an application that need not run. There is one warning for each
+    cause, followed by its effects.
 
     The output lists the hosts, applications and processes, then the starts and stops in progress,
     then the warnings. COPIES is the number of running copies of a process, followed by the expected
@@ -169,8 +182,7 @@ def status(
         raise typer.BadParameter("--watch cannot be combined with --check or --json")
     agent = server.connect(conf)
 
-    def fetch_status() -> StatusBody:
-        found = agent.get_status()
+    def selected(found: StatusBody) -> StatusBody:
         if not (names or address or failed):
             return found
         from supvisors.cli.show.selection import select
@@ -178,7 +190,11 @@ def status(
         return select(found, expand(agent, names or ()), address or (), failed=failed)
 
     def draw(console: Console) -> None:
-        found = fetch_status()
+        whole = agent.get_status()
+        found = selected(whole)
+        style = STYLES.get(whole["cluster_health"], BUSY) if found["problems"] else ""
+        console.print(Text(printable(headline(whole, found)), style))
+
         # The agent's clock may differ from ours.
         now_ms = found["now_ms"]
         named = {name.partition(":")[0] for name in names or ()}
@@ -191,12 +207,16 @@ def status(
         with suppress_broken_pipe():
             draw(open_console())
         return SUCCESS
-    found = fetch_status()
+    return _print_for_script(selected(agent.get_status()), check=check, as_json=as_json)
+
+
+def _print_for_script(found: StatusBody, *, check: bool, as_json: bool) -> int:
+    """Print the output of `--check` or `--json`, and return the exit status."""
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         else:
-            print(*(map(printable, _warning_lines(found) or [NO_WARNINGS_TEXT])), sep="\n")
+            print(*(map(printable, warning_lines(found) or [NO_WARNINGS_TEXT])), sep="\n")
     return FAILURE if check and found["warnings"] else SUCCESS
 
 
@@ -224,14 +244,14 @@ def show_status(
     Args:
         found: the result of `supvisors.get_status`.
         now_ms: the current POSIX time in milliseconds, by the clock of the responding agent.
-        show_all: include Supvisors' own programs and the rules checksum even if they are as
-            expected.
+        show_all: as the option `--all`.
         named: the applications that the user asked for, which are never hidden.
     """
     master = found["master"]
-    leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
-    summary = _level_text(found["cluster_health"]), "  ", state_text(found["supvisors"])
-    console.print(Text.assemble("Supvisors  ", *summary, "  ", leader))
+    if show_all:
+        leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
+        summary = _level_text(found["cluster_health"]), "  ", state_text(found["supvisors"])
+        console.print(Text.assemble("Supvisors  ", *summary, "  ", leader))
     if "cluster" in found:
         console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
     intents = {
@@ -263,7 +283,7 @@ def show_status(
             for body in found["addresses"]
         ),
     )
-    _print_applications(console, found, hidden)
+    _print_applications(console, found, hidden, show_all=show_all)
     print_table(
         console,
         ("PROCESS", "STATE", "COPIES", "HOST", "PID", "UPTIME", ""),
@@ -283,28 +303,38 @@ def show_status(
             )
         ),
     )
-    _print_footer(console, found, now_ms)
+    _print_footer(console, found, now_ms, show_all=show_all)
 
 
-def _print_applications(console: Console, found: StatusBody, hidden: Collection[str]) -> None:
+def _print_applications(
+    console: Console, found: StatusBody, hidden: Collection[str], *, show_all: bool
+) -> None:
     standbys = found.get("standbys", {})
-    headers = ["APPLICATION", "HEALTH", "STATE", "COPIES", "FAILURES"]
+    headers = ["APPLICATION", "HEALTH", "COPIES"]
+    if show_all:
+        headers += ["STATE", "FAILURES"]
     if standbys:
         headers.append("STANDBYS")
 
+    scheduled = {each["namespec"].partition(":")[0] for each in found["jobs"] if each["next_ms"]}
     rows = []
     for body in found["applications"]:
         name = body["application_name"]
         if name in hidden:
             continue
+
+        level = found["application_health"].get(name, "")
+        is_stopped = level == "Healthy" and body["statename"] == "STOPPED" and name not in scheduled
         row: list[str | Text] = [
             printable(name),
-            _level_text(found["application_health"].get(name, "")),
-            state_text(body),
+            Text("Stopped", QUIET) if is_stopped else _level_text(level),
             copies_text(found["application_copies"].get(name)),
-            _failures(body),
         ]
-        if standbys:
+        if show_all:
+            row += [state_text(body), _failures(body)]
+        if name in standbys and not found["master"]:
+            row.append(Text("none without a master", BUSY))
+        elif standbys:
             row.append(_standbys_text(standbys.get(name)))
         rows.append(tuple(row))
     print_table(console, headers, rows)
@@ -320,33 +350,33 @@ def _standbys_text(body: StandbysBody | None) -> Text:
     return text
 
 
-def _print_footer(console: Console, found: StatusBody, now_ms: int) -> None:
+def _print_footer(console: Console, found: StatusBody, now_ms: int, *, show_all: bool) -> None:
     jobs = ((each["namespec"], each["why"]) for each in found["jobs"])
     print_table(console, ("SCHEDULED JOB", "RUNS"), jobs)
     if found["plans"]:
-        from supvisors.cli.commands.plans import print_plans
+        from supvisors.cli.commands.plans import print_plan_summary, print_plans
 
-        print_plans(console, found["plans"])
+        if show_all:
+            print_plans(console, found["plans"])
+        else:
+            print_plan_summary(console, found["plans"])
+
     notes = found["notes"] + sorted(
         {each["why"] for each in found["intents"] if each["wanted"] == "surplus"}
     )
-    # Other problems would only repeat their one warning.
-    summaries = [
-        each["title"]
-        for each in found["problems"]
-        if any(each["subject"] != f"process:{one['namespec']}" for one in each["processes"])
-    ]
     updates = [each for each in found.get("deployments", []) if not each["has_warning"]]
-    if updates or notes or summaries or found["warnings"]:
+    if updates or notes or found["warnings"]:
         console.print()
     for update in updates:
         console.print(_update_text(update, now_ms))
     for note in notes:
         console.print(Text(f"note: {printable(note)}", QUIET))
-    for title in summaries:
-        console.print(Text(f"problem: {printable(title)}", BAD))
-    for warning in _warning_lines(found):
-        console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
+
+    warnings = map(CauseWarning, warning_lines(found)) if show_all else warnings_by_cause(found)
+    for text, effects in warnings:
+        console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(text), BUSY)))
+        for effect in effects:
+            console.print(Text(f"  {printable(effect)}"))
 
 
 def _update_text(body: DeploymentStatusBody, now_ms: int) -> Text:
@@ -355,20 +385,6 @@ def _update_text(body: DeploymentStatusBody, now_ms: int) -> Text:
         return Text(printable(body["summary"]), BUSY)
     age = _age(body["ended_at"] * MS_PER_S, now_ms)
     return Text(f"{printable(body['summary'])} ({age})", QUIET)
-
-
-def _warning_lines(found: StatusBody) -> list[str]:
-    """Return the warnings, with a single line for one that several hosts report."""
-    groups: dict[tuple[str, str], dict[str, str]] = {}
-    for text, details in zip(found["warnings"], found["warning_details"], strict=True):
-        kind, _, name = details["subject"].partition(":")
-        host = name if kind == "host" else ""
-        groups.setdefault((kind, text.removeprefix(f"at {host}: ")), {})[host] = text
-    lines = []
-    for (_, shared), texts in groups.items():
-        merged = f"at {', '.join(sorted(texts))}: {shared}"
-        lines += [merged] if len(texts) > 1 else list(texts.values())
-    return lines
 
 
 def _level_text(level: str) -> Text:
@@ -382,7 +398,7 @@ def _healthy_own_groups(found: StatusBody) -> set[str]:
     for body in found["processes"]:
         if body["application_name"] in OWN_GROUPS:
             copies = found["copies"].get(namespec_of(body))
-            is_incomplete = copies and copies["running"] != copies.get("expected")
+            is_incomplete = copies and copies["running"] < copies.get("expected", math.inf)
             if body["statename"] != "RUNNING" or is_incomplete:
                 healthy.discard(body["application_name"])
     return healthy
@@ -488,9 +504,8 @@ def _age(timestamp_ms: int, now_ms: int) -> Text:
     if not timestamp_ms:
         return Text("never", QUIET)
     age_s = max(0, now_ms - timestamp_ms) / MS_PER_S
-    for min_age_s, unit_s, unit in AGE_UNITS:
-        if age_s >= min_age_s:
-            return Text(f"{age_s / unit_s:.0f} {unit} ago")
+    if age_s >= RECENT_S:
+        return Text(ago(timestamp_ms, now_ms))
     return Text(f"{age_s:.1f} s ago")
 
 

@@ -10,11 +10,12 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.api.results import FactsBody, WhyBody
+from supvisors.api.results import FactsBody, ProcessBody, WhyBody
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
+from supvisors.cli.remote.explanation import Explanation
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, namespec_of
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
@@ -26,6 +27,7 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
+from supvisors.client.supervisord import AgentClient
 from supvisors.domain.notice import with_details
 from supvisors.text.plain_text import printable
 
@@ -48,13 +50,18 @@ def why(
     brief: Annotated[
         bool, typer.Option("--brief", help="Show one line for each process of an application.")
     ] = False,
+    verbose: Annotated[
+        bool,
+        typer.Option("--verbose", "-v", help="Show the rule, hosts and changes of each process."),
+    ] = False,
 ) -> None:
-    """Explain why a program is in its current state.
+    """Explain why an application or a program is in its current state.
 
-    The output shows the fact that decides its state and how to change it, the program's rule,
-    whether an operator has stopped or disabled it, the hosts on which it can and cannot start, and
-    its recent state changes with their causes. For an application, each process is shown in turn;
-    with --json, as a separate object.
+    The answer has a few lines: the state, its cause, what happens next, what you can do, and where
+    the application would move if its host failed now.
+
+    With --verbose or --json, each process is shown in turn: its rule, whether an operator has
+    stopped or disabled it, the hosts on which it can start, and its recent state changes.
 
     One table has a line for each host that has the program. LAST EXIT and RAN FOR describe the last
     run that ended there. RESTARTS counts the restarts by autorestart and by health checks.
@@ -62,7 +69,31 @@ def why(
     if brief:
         _why_briefly(name, as_json, conf)
         return
+
     agent = server.connect(conf)
+    if verbose or as_json:
+        _why_in_detail(agent, name, as_json)
+        return
+
+    by_application: dict[str, list[ProcessBody]] = {}
+    for process in agent.get_process_info(as_namespec(name)):
+        by_application.setdefault(process["application_name"], []).append(process)
+    with suppress_broken_pipe():
+        for processes in by_application.values():
+            _show_answer(open_console(), Explanation(agent, processes))
+
+
+def _show_answer(console: Console, explanation: Explanation) -> None:
+    console.print(Text(printable(explanation.state()), "bold"))
+
+    previous = ""
+    for label, text in explanation.lines():
+        shown = "" if label == previous else f"{label}:"
+        console.print(Text.assemble((f"{shown:{_LABEL_WIDTH + 2}}", QUIET), printable(text)))
+        previous = label
+
+
+def _why_in_detail(agent: AgentClient, name: str, as_json: bool) -> None:
     facts: dict[str, list[FactsBody]] = {}
     for each in agent.get_process_facts(as_namespec(name)):
         facts.setdefault(namespec_of(each), []).append(each)

@@ -15,8 +15,8 @@ from concurrent import futures
 from typing import Final, TypeVar
 
 from supvisors.api.results import PlanBody
-from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.show.phrases import listed
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -26,6 +26,8 @@ from supvisors.text.plain_text import printable, printable_lines
 POLL_PERIOD_S: Final = 0.3
 #: The timeout of one poll. It is short, so that a poll does not delay the command's exit.
 POLL_TIMEOUT_S: Final = 2.0
+#: If a plan starts or stops more processes at once, they share a line.
+LINES_MAX: Final = 5
 
 #: Returns whether a plan belongs to the command that is being waited for.
 PlanFilter = Callable[[PlanBody], bool]
@@ -89,13 +91,12 @@ def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
     except CommandError:
         return []  # a lasting problem also fails the main call
 
-    lines = []
+    lines: list[str] = []
     for plan in filter(plan_filter, plans):
-        waits = list(map(printable, plan["waits"]))
-
         # A drain that waits for a scheduled job is not starting anything yet.
-        if waits and not plan["active"] and plan["cause"] == "drain":
-            lines += waits
-        else:
-            lines.append("; ".join([plan_line(plan), *waits]))
-    return lines
+        if plan["active"]:
+            doing = "starting" if plan["verb"] == "start" else "stopping"
+            names = plan["active"] if len(plan["active"]) <= LINES_MAX else [listed(plan["active"])]
+            lines += (f"{doing} {name}" for name in names)
+        lines += plan["waits"]
+    return list(dict.fromkeys(map(printable, lines)))

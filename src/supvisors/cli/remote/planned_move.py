@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Final
 
 from supvisors.api.results import DryRunBody
+from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.show.phrases import application_of, listed
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import ask_user
 from supvisors.client.errors import CommandError
@@ -20,8 +22,11 @@ TIMEOUT_S: Final = 15.0
 POLL_PERIOD_S: Final = 0.1
 
 
-def confirm_move(agent: AgentClient, preview: Callable[[], DryRunBody], *, yes: bool) -> None:
+def confirm_move(agent: AgentClient, preview: Callable[[], DryRunBody], *, yes: bool) -> set[str]:
     """Return if the programs would start on ready hosts, or if the operator accepts the others.
+
+    Returns:
+        the namespecs of the processes that are expected to move.
 
     Raises:
         CommandError: the operator declined, or there is no terminal on which to ask.
@@ -29,8 +34,27 @@ def confirm_move(agent: AgentClient, preview: Callable[[], DryRunBody], *, yes: 
     try:
         plan = _examined_preview(agent, preview)
     except CommandError:
-        return  # the command itself reports why it is rejected
+        return set()  # the command itself reports why it is rejected
 
+    _confirm(plan, yes=yes)
+    return {step["namespec"] for step in plan["steps"] if step["verb"] == "start"}
+
+
+def print_new_hosts(agent: AgentClient, moved: Collection[str]) -> None:
+    """Print where the applications of some processes run, now that these have moved."""
+    hosts: dict[str, set[str]] = {application_of(name): set() for name in sorted(moved)}
+    with suppress(CommandError):  # the move has succeeded anyway
+        for process in agent.get_all_process_info():
+            if process["application_name"] in hosts:
+                hosts[process["application_name"]].update(process["addresses"])
+
+    with suppress_broken_pipe():
+        for application, names in hosts.items():
+            if names:
+                print(printable(f"{application} now runs on {listed(sorted(names))}"))
+
+
+def _confirm(plan: DryRunBody, *, yes: bool) -> None:
     for warning in plan.get("warnings", ()):
         print(f"warning: {printable(warning)}", file=sys.stderr)
 

@@ -104,7 +104,9 @@ def why_unreachable(host: str, port: int, curve: Curve | None) -> str:
     try:
         publisher = socket.create_connection((host, port), CONNECT_TIMEOUT_S)
     except (socket.gaierror, UnicodeError) as error:
-        return f"cannot resolve the host name {host!r} ({_error_text(error)}). Hint: correct --host"
+        return (
+            f"cannot resolve the host name {host!r} ({_error_text(error)}). Hint: correct --connect"
+        )
     except ConnectionRefusedError:
         return f"nothing is listening on {endpoint}. Hint: {_not_listening_hint(host)}"
     except OSError as error:

@@ -14,7 +14,12 @@ from supvisors.client import Curve, conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import OPTIONS, ConfigError, Option
 
-HostOption = Annotated[str, typer.Option(metavar="H", help="Host that publishes the events.")]
+HostOption = Annotated[
+    str,
+    typer.Option(
+        "--connect", "--host", metavar="MACHINE", help="The machine whose event port is read."
+    ),
+]
 PortOption = Annotated[
     int | None,
     typer.Option(metavar="P", min=1, max=65535, help="Event port. Defaults to event_port in CONF."),

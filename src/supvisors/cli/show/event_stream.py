@@ -69,7 +69,8 @@ def show_events(query: EventQuery, emit: Emit, *, shows_losses: bool = True) -> 
         return streaming(show, query.seconds, probe)
     except ValueError as error:
         raise CommandError(
-            f"cannot subscribe to {query.host}:{query.port}: {error}", "correct --host or the keys"
+            f"cannot subscribe to {query.host}:{query.port}: {error}",
+            "correct --connect or the keys",
         ) from error
 
 

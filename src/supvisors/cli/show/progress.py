@@ -1,7 +1,7 @@
 """Shows on standard error what a command is waiting for.
 
-On a terminal this is a single line that disappears at the end. Otherwise each change is printed on
-its own line, but only once the wait has become long, so that scripts get no output from short ones.
+On a terminal the current facts are shown, and disappear at the end. Otherwise each new fact is
+printed, but only once the wait has become long, so that scripts get no output from short ones.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def _spinner(console: Console, current: Callable[[], list[str]]) -> Live:
     spinner = Spinner("dots")
 
     def render() -> Spinner:
-        spinner.update(text=Text("; ".join(current())))
+        spinner.update(text=Text("\n  ".join(current())))
         return spinner
 
     # Rich prints redirected output above the line, on standard error. A pipe must not lose it.

@@ -46,7 +46,9 @@ ProcessOption = Annotated[
 ]
 AddressOption = Annotated[
     list[str] | None,
-    typer.Option(metavar="HOST", help="Show only the named host, even with --port or --key."),
+    typer.Option(
+        "--host", "--address", metavar="HOST", help="Show only the named host. Can be repeated."
+    ),
 ]
 
 

@@ -213,7 +213,7 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
 
     active = {each.slot.namespec for each in plan.slots.values() if _is_active(each)}
     waiting = {each.slot.namespec: each.slot.rule.start_sequence for each in plan.slots.values()}
-    waits = tuple(islice(_waits(plan, describe_entry), NAMES_MAX))
+    waits = tuple(dict.fromkeys(islice(_waits(plan, describe_entry), NAMES_MAX)))
 
     return PlanStatus(
         "/".join(filter(None, parts)),
@@ -230,19 +230,24 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
 
 def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
     """Yield the checks, entries of `requires`, self-fencing and jobs that a plan waits for."""
+    own = {each.slot.namespec for each in plan.slots.values()}
     for key in sorted(plan.slots):
         slot = plan.slots[key].slot
         status = plan.slots[key].status
         name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
-        if status.reason is Reason.REQUIREMENT:
+
+        # The line about a store that this plan starts makes one for each of its clients needless.
+        if status.reason is Reason.REQUIREMENT and status.subject not in own:
             yield f"{name} requires {status.subject}, which {describe_entry(status.subject)}"
         elif status.reason is Reason.FENCING:
-            yield f"{name} waits until self-fencing has stopped it on {status.subject}"
+            yield f"waiting until the copy on {status.subject} must have stopped itself"
         elif _is_awaited_job(plan.slots[key]):
             hint = texts.STOP_JOB.format(subject=name, application=name.partition(":")[0])
             yield f"the scheduled job {name} is still running on {status.cause.address}; {hint}"
-        elif status.state is State.STARTING and (check := texts.awaited_check(slot)):
-            yield f"{name} waits for {check}"
+        elif status.state is State.STARTING and slot.run and texts.awaited_check(slot):
+            reported = slot.reported(slot.run)
+            check = (reported and reported.health_reason) or texts.readiness_check(slot.rule)
+            yield f"{slot.run.address}: waiting for {slot.namespec} to become ready ({check})"
 
 
 def _is_awaited_job(outcome: SlotOutcome) -> bool:

@@ -191,7 +191,7 @@ _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
 _WITHOUT_HOST: Final = frozenset({Reason.HOST_LOST, Reason.HOST_SHUT_DOWN, Reason.NO_HOST_FITS})
-_PLACES: Final = "run 'supvisors why {name}' to see where it may run"
+_PLACES: Final = "run 'supvisors why {name} --verbose' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact, and it is not moved {policy}"
 _MOVES_APPLICATION: Final = " (it is required, so its application tries the other hosts in turn)"
 _RETRIED_IN_PLACE: Final = " (it is not required, so its application stays where it is)"
@@ -352,8 +352,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     ),
     (State.WAITING, Reason.HOST_UNREACHABLE): ("it waits for {subject} to report", _AGENT),
     (State.WAITING, Reason.FENCING): (
-        "{subject} does not report, so it waits until its self_fence of {self_fence} s has "
-        "certainly stopped it there{countdown}",
+        "it can start elsewhere{countdown} when the copy on {subject} must have stopped itself",
         _AGENT,
     ),
     (State.WAITING, Reason.UPDATE_IN_PROGRESS): ("it waits for an update on {subject}", ""),
@@ -464,7 +463,6 @@ def explain(cluster: Cluster, outcome: SlotOutcome, blocker: str = "") -> str:
         no_host=_why_unplaced(cluster, outcome),
         error=_start_error(slot, _host(outcome)),
         failures=_start_errors(slot, failed_hosts_of(outcome)[:HOSTS_MAX]),
-        self_fence=fenced_run.self_fence_s if fenced_run is not None else 0,
         countdown=_fence_countdown(cluster, fenced_run) if fenced_run is not None else "",
         blocker=blocker or "required and is not running",
         entry=blocker or "is not ready",
@@ -515,7 +513,7 @@ def _next_attempt(cluster: Cluster, status: Status) -> str:
 
 def _fence_countdown(cluster: Cluster, run: RunRecord) -> str:
     deadline_s = fenced_s(cluster, run)
-    return f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else ""
+    return f" in about {max(1.0, deadline_s - cluster.now_s):.0f} s," if deadline_s else ""
 
 
 def _why_unplaced(cluster: Cluster, outcome: SlotOutcome) -> str:

@@ -1,0 +1,326 @@
+"""Describes the problems of a status: the worst in one sentence, and one warning for each cause.
+
+The agent groups the findings into `problems`; see `core/explain/health.py`. This module only
+chooses among them and puts them into sentences.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
+
+if TYPE_CHECKING:
+    from supvisors.api.results import ClusterProblemBody, StatusBody, WarningBody
+
+#: The groups of the agent and of the HTTP server.
+OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
+#: A warning is followed by at most this many lines with its effects.
+EFFECTS_MAX: Final = 4
+_MISSING_HOST: Final = frozenset({"host_silent", "host_shut_down"})
+_CLUSTER_STATES: Final = {
+    "INITIALIZATION": "The cluster is starting.",
+    "RESTARTING": "The cluster is restarting.",
+    "SHUTTING_DOWN": "The cluster is shutting down.",
+    "SHUTDOWN": "The cluster is shutting down.",
+}
+
+
+class CauseWarning(NamedTuple):
+    """The warning about a cause, and short lines in place of the warnings that it explains."""
+
+    text: str
+    effects: tuple[str, ...] = ()
+
+
+# --- the first line ----------------------------------------------------------------------------
+
+
+def headline(status: StatusBody, part: StatusBody) -> str:
+    """Return a sentence about the worst problem, or else about what is going on.
+
+    Args:
+        part: the part of `status` that the operator has asked for.
+    """
+    if masterless := masterless_problem(status):
+        return _without_master(status, masterless, _applications_at(part, "Down"))
+
+    for level in ("Down", "Degraded"):
+        if applications := _applications_at(part, level):
+            return _about_applications(status, applications, level)
+
+    if part["problems"]:
+        return f"{cause_of(status, part['problems'][0])}."
+    if status["problems"]:
+        return "This selection has no problems, but 'supvisors status' shows others."
+    return _without_problems(status)
+
+
+def masterless_problem(status: StatusBody) -> ClusterProblemBody | None:
+    """Return the problem that the cluster has no master or no quorum, if it has that."""
+    return next((each for each in status["problems"] if each["cause"] == "no_master"), None)
+
+
+def problem_of(status: StatusBody, namespecs: Collection[str]) -> ClusterProblemBody | None:
+    """Return the worst problem that still affects one of these processes."""
+    # An application with invalid options is listed as `group:*`.
+    names = {*namespecs, *(f"{application_of(name)}:*" for name in namespecs)}
+    for problem in status["problems"]:
+        if any(
+            each["namespec"] in names and not each["has_moved"] for each in problem["processes"]
+        ):
+            return problem
+    return None
+
+
+def members_of(status: StatusBody, application: str) -> list[str]:
+    """Return the namespecs of an application's processes."""
+    own = (each for each in status["processes"] if each["application_name"] == application)
+    return [f"{application}:{each['process_name']}" for each in own]
+
+
+def _applications_at(status: StatusBody, level: str) -> list[str]:
+    health = status["application_health"]
+    return [name for name in health if health[name] == level and name not in OWN_GROUPS]
+
+
+def _about_applications(status: StatusBody, applications: list[str], level: str) -> str:
+    """Return the sentence about the first of the failed applications, and those with its cause."""
+    problem = problem_of(status, members_of(status, applications[0]))
+    if problem is None:
+        return f"{with_verb(applications, 'is', 'are')} {level.lower()}."
+
+    affected = {application_of(e["namespec"]) for e in problem["processes"] if not e["has_moved"]}
+    names = [name for name in applications if name in affected]
+    return f"{with_verb(names, 'is', 'are')} {level.lower()}: {cause_of(status, problem)}."
+
+
+def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[str]) -> str:
+    cause = cause_of(status, problem)
+    missing = _missing_hosts(status)
+    if problem["code"] != "no_quorum" or not missing:
+        return f"Nothing can start or fail over now, because {cause}."
+
+    # From one side of a partition, an application seems down although the other side runs it.
+    if not are_switched_off(status):
+        effect = (
+            f"{with_verb(down, 'is', 'are')} not running here" if down else "Nothing starts here"
+        )
+        return f"{effect}, because {cause}. Check {listed(missing)}, and the network."
+
+    effect = f"{with_verb(down, 'is', 'are')} down" if down else "Nothing can fail over"
+    is_one_enough = len(status["addresses"]) == 3 and len(missing) == 2
+    return f"{effect}, because {cause}. Start {listed(missing, 'or' if is_one_enough else 'and')}."
+
+
+def _without_problems(status: StatusBody) -> str:
+    if text := _CLUSTER_STATES.get(status["supvisors"]["statename"]):
+        return text
+
+    for deployment in status.get("deployments", []):
+        if not deployment["has_ended"]:
+            return f"No problems, and update {deployment['number']} is in progress."
+
+    if changing := _applications_at(status, "Progressing"):
+        return f"No problems, and programs of {listed(changing)} are starting or stopping."
+
+    # An application that an operator has stopped is Healthy, but its users may not agree.
+    held = {application_of(e["name"]) for e in status["intents"] if e["wanted"] == "stopped"}
+    stopped = [
+        each["application_name"]
+        for each in status["applications"]
+        if each["statename"] == "STOPPED" and each["application_name"] in held
+    ]
+    if stopped:
+        return f"No problems, but an operator has stopped {listed(stopped)}."
+    return "No problems."
+
+
+# --- one cause ---------------------------------------------------------------------------------
+
+
+def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
+    """Return a clause for a problem, such as "an operator stopped shop:redis 21 s ago"."""
+    kind, _, name = problem["subject"].partition(":")
+    if problem["cause"] == "no_master":
+        return _why_no_master(status, problem)
+    if problem["code"] in _MISSING_HOST:
+        return "; ".join([_host_event(status, problem), *_moves(status, problem)])
+
+    own = [each for each in problem["processes"] if each["namespec"] == name]
+    if kind != "process" or not own:
+        return problem["title"]
+
+    for intent in status["intents"]:
+        is_held = intent["wanted"] in ("stopped", "disabled") and not intent["address"]
+        if is_held and intent["name"] == name:
+            age = ago(intent["date_ms"], status["now_ms"])
+            return f"an operator {intent['wanted']} {name} {age}"
+
+    # The warning has the errors, and `why` has the time of the next attempt.
+    if problem["code"] == "keeps_failing":
+        return f"{name} keeps failing"
+    if problem["code"] in ("crash_loop", "conflict", "check_failed"):
+        return problem["title"]
+    return about(name.removesuffix(":*"), own[0]["reason"])
+
+
+def about(name: str, reason: str) -> str:
+    """Return one of the agent's reasons, which refer to a process as "it", with its name."""
+    if reason.startswith("it "):
+        return f"{name} {reason.removeprefix('it ')}"
+    return f"{name}: {reason}"
+
+
+def are_switched_off(status: StatusBody) -> bool:
+    """Return whether all missing hosts are known to be off, so that nothing runs on them."""
+    return set(_missing_hosts(status)) <= set(status["absent"])
+
+
+def _missing_hosts(status: StatusBody) -> list[str]:
+    return [each["address_name"] for each in status["addresses"] if each["statename"] != "RUNNING"]
+
+
+def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
+    if problem["code"] != "no_quorum":
+        return "the cluster has no working master"
+
+    # In a star, most hosts can be running although the few that vote are not.
+    total = len(status["addresses"])
+    running = total - len(_missing_hosts(status))
+    if 2 * running > total:
+        return "too few of the hosts that elect the master can be reached"
+
+    if are_switched_off(status):
+        return f"only {running} of {total} hosts {'is' if running == 1 else 'are'} running"
+    return f"only {running} of {total} hosts can be reached"
+
+
+def _host_event(status: StatusBody, problem: ClusterProblemBody) -> str:
+    host = problem["subject"].partition(":")[2]
+    seen_ms = next((e["local_time"] for e in status["addresses"] if e["address_name"] == host), 0)
+    age = f" {ago(seen_ms, status['now_ms'])}" if seen_ms else ""
+
+    if problem["code"] == "host_shut_down":
+        return f"{host} was shut down{age}"
+    return f"{host} stopped responding{age}" if age else f"{host} does not respond"
+
+
+def _moves(status: StatusBody, problem: ClusterProblemBody) -> Iterator[str]:
+    """Yield a clause about the failover of a lost host's processes, if there is one."""
+    processes = problem["processes"]
+    if any(each["is_moving"] for each in processes):
+        yield "the failover is in progress"
+        return
+
+    moved = [each for each in processes if each["has_moved"]]
+    if not moved or problem["more"]:
+        return
+
+    # An application is named only if none of it was left behind.
+    health = status["application_health"]
+    names = []
+    for each in moved:
+        application = application_of(each["namespec"])
+        names.append(application if health.get(application) == "Healthy" else each["namespec"])
+    yield f"{listed(names)} moved to {listed(each['address'] for each in moved)}"
+
+
+# --- the warnings ------------------------------------------------------------------------------
+
+
+def warning_lines(status: StatusBody) -> list[str]:
+    """Return all warnings, with a single line for one that several hosts report."""
+    return _merged(list(zip(status["warnings"], status["warning_details"], strict=True)))
+
+
+def _merged(warnings: list[tuple[str, WarningBody]]) -> list[str]:
+    groups: dict[tuple[str, str], dict[str, str]] = {}
+    for text, details in warnings:
+        kind, _, name = details["subject"].partition(":")
+        host = name if kind == "host" else ""
+        groups.setdefault((kind, text.removeprefix(f"at {host}: ")), {})[host] = text
+
+    lines = []
+    for (_, shared), texts in groups.items():
+        if len(texts) > 1:
+            lines.append(f"at {', '.join(sorted(texts))}: {shared}")
+        else:
+            lines += texts.values()
+    return lines
+
+
+def warnings_by_cause(status: StatusBody) -> list[CauseWarning]:
+    """Return one warning for each cause, the worst first."""
+    problems = {each["id"]: each for each in status["problems"] if each["cause"] != "other"}
+    masterless = masterless_problem(status)
+    lacks_quorum = masterless is not None and masterless["code"] == "no_quorum"
+
+    by_problem = defaultdict(list)
+    others = []
+    for text, details in zip(status["warnings"], status["warning_details"], strict=True):
+        if details.get("problem") in problems:
+            by_problem[details["problem"]].append((text, details))
+        else:
+            others.append((text, details))
+
+    found: list[CauseWarning] = []
+    for key, problem in problems.items():
+        if lacks_quorum and _is_part_of_lost_quorum(problem):
+            continue
+
+        # The cause itself has no warning while it is being repaired, as during a restart.
+        own = [text for text, each in by_problem[key] if each["subject"] == problem["subject"]]
+        if not own:
+            found += (CauseWarning(text) for text, _ in by_problem[key])
+            continue
+
+        if lacks_quorum and problem is masterless:
+            effects = list(_effects_of_lost_quorum(status))
+        else:
+            effects = [*own[1:], *_effects(problem)]
+        found.append(CauseWarning(own[0], _limited(effects)))
+
+    return [*found, *map(CauseWarning, _merged(others))]
+
+
+def _is_part_of_lost_quorum(problem: ClusterProblemBody) -> bool:
+    """Return whether a problem is a missing host, or a process that no master can start."""
+    return problem["code"] in _MISSING_HOST or problem["code"] == "process_down"
+
+
+def _effects_of_lost_quorum(status: StatusBody) -> Iterator[str]:
+    parts = list(filter(_is_part_of_lost_quorum, status["problems"]))
+    down = [e["namespec"] for problem in parts for e in problem["processes"] if not e["has_moved"]]
+    if down:
+        yield f"affected: {listed(down)}"
+    yield from (_host_event(status, each) for each in parts if each["code"] in _MISSING_HOST)
+
+
+def _effects(problem: ClusterProblemBody) -> Iterator[str]:
+    """Yield a line for each distinct effect of a problem on processes other than its subject."""
+    by_reason = defaultdict(list)
+    for each in sorted(problem["processes"], key=lambda each: each["has_moved"]):
+        if f"process:{each['namespec']}" == problem["subject"]:
+            continue
+
+        if each["has_moved"]:
+            reason = f"moved to {each['address']}"
+        elif each["is_moving"]:
+            reason = "moving to another host"
+        else:
+            reason = each["reason"]
+        by_reason[reason].append(each["namespec"])
+
+    for reason, names in by_reason.items():
+        yield f"{listed(names)}: {reason}"
+    if problem["more"]:
+        yield f"{problem['more']} more processes are affected"
+
+
+def _limited(effects: list[str]) -> tuple[str, ...]:
+    if len(effects) <= EFFECTS_MAX:
+        return tuple(effects)
+    return (*effects[: EFFECTS_MAX - 1], "'supvisors status --all' lists every warning")
