@@ -24,7 +24,8 @@ from tests.support.tree import ROOT
         ),
         pytest.param(
             "supvisors.agent.main, supvisors.rules.reader, supvisors.agent.checks.service",
-            "email html http.client importlib.metadata importlib.resources tomllib",
+            "email html http.client importlib.metadata importlib.resources tomllib "
+            "supvisors.journal.incidents",
             id="agent with rules and checks",
         ),
         pytest.param(

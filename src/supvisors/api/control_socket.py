@@ -86,6 +86,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     copies: dict[str, Any] = {}
     application_copies: dict[str, Any] = {}
     standbys: dict[str, Any] = {}
+    floating_addresses: dict[str, str] = {}
     deployments: list[dict[str, Any]] = []
 
 

@@ -338,6 +338,7 @@ class SummaryBody(OverviewBody):
 
     `stream` identifies the event publisher. `managed` lists the applications that the rules file
     defines. `copies` leaves out the processes that have as many copies as they should.
+    `floating_addresses` has the IP address of each process that `floating_address` has added.
     """
 
     address: str
@@ -349,6 +350,7 @@ class SummaryBody(OverviewBody):
     copies: dict[str, CopyCountsBody]
     conflicts: list[str]
     fenced: list[str]
+    floating_addresses: dict[str, str]
 
 
 class AvailabilityPeriod(TypedDict):
@@ -404,6 +406,26 @@ class HistoryEntryBody(TypedDict):
     first_ms: int
     state: str
     cause: str
+
+
+class IncidentBody(TypedDict):
+    """One cause with its effects. `who` and `what` form a sentence, and `why` adds to it.
+
+    `kind` is loss, shutdown, drain, return, self_fence, crash, command or update. Notable entries
+    that belong to no incident have the kind other. `names` has the hosts and programs involved.
+    `entries` identifies each entry by values that are joined with spaces: an event by its source,
+    a crash by `first_ms`, `who` and `address`, and any other by `date_ms`, `who`, `what` and `why`.
+    """
+
+    id: str
+    date_ms: int
+    kind: str
+    who: str
+    what: str
+    why: str
+    failure: bool
+    names: list[str]
+    entries: list[str]
 
 
 #: The `restart_limit` of a rule that has none. XML-RPC has no null value.

@@ -207,6 +207,8 @@ _FILE = Parameter(
     "",
 )
 _SECONDS = Parameter("seconds", int, "How many seconds of history to return.")
+_SKIP_SECONDS = Parameter("skip_seconds", int, "How many of the latest seconds to leave out.", 0)
+_WITH_ENTRIES = Parameter("with_entries", bool, "List the entries of each incident.", default=False)
 _HOST = Parameter(
     "host", str, "The DNS name or IP address of the host; may be empty for a removed host."
 )
@@ -302,6 +304,10 @@ _ROWS: Final = (
                 "Return the history of hosts, elections, starts, stops, commands and crashes.",
                 (_SECONDS,), list[results.HistoryEntryBody],
                 details="The oldest entry comes first."),
+    CommandSpec("get_incidents", _WATCH, "GET /cluster/incidents",
+                "Return the history as incidents, such as a host's failure with its failover.",
+                (replace(_SECONDS, default=8 * 3600), _SKIP_SECONDS, _WITH_ENTRIES),
+                list[results.IncidentBody], details="The oldest incident comes first."),
     CommandSpec("get_availability", _WATCH, "GET /applications/{name}/availability",
                 "Return how long an application had each health status in the last 24 hours.",
                 (_APPLICATION,), results.AvailabilityBody, routing=Routing.LOCAL),

@@ -62,6 +62,15 @@ class CommandMethods:
         """Return the history of hosts, elections, starts, stops, commands and crashes."""
         return cast("list[results.HistoryEntryBody]", self._call("get_history", seconds))
 
+    def get_incidents(
+        self, *, seconds: int = 28800, skip_seconds: int = 0, with_entries: bool = False
+    ) -> list[results.IncidentBody]:
+        """Return the history as incidents, such as a host's failure with its failover."""
+        return cast(
+            "list[results.IncidentBody]",
+            self._call("get_incidents", seconds, skip_seconds, with_entries),
+        )
+
     def get_availability(self, name: str) -> results.AvailabilityBody:
         """Return how long an application had each health status in the last 24 hours."""
         return cast("results.AvailabilityBody", self._call("get_availability", name))
@@ -535,6 +544,7 @@ class AsyncCommandMethods:
     get_warnings = _async(CommandMethods.get_warnings)
     get_summary = _async(CommandMethods.get_summary)
     get_history = _async(CommandMethods.get_history)
+    get_incidents = _async(CommandMethods.get_incidents)
     get_availability = _async(CommandMethods.get_availability)
     conciliate = _async(CommandMethods.conciliate)
     pause = _async(CommandMethods.pause)

@@ -407,6 +407,7 @@ class SelfReport:
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             findings=tuple(findings),
             jobs=jobs,
+            floating_addresses=self._orchestrator.slots.floating_addresses.current(),
             standbys=() if is_member else views.standbys.statuses(self._indispensable_voters()),
             rules_timestamp=self._orchestrator.rules.stored.timestamp,
             versions=tuple(self._versions()),

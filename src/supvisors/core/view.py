@@ -195,6 +195,8 @@ class ClusterView:
     running: Mapping[str, int] = field(default_factory=dict)
     jobs: tuple[JobStatus, ...] = ()
     standbys: tuple[StandbyStatus, ...] = ()
+    #: The IP address of each process that `floating_address` has added, by namespec.
+    floating_addresses: Mapping[str, str] = field(default_factory=dict)
     #: That of the stored rules which this agent uses, or 0.
     rules_timestamp: int = 0
     #: Each other address that is RUNNING, with the version of its agent.

@@ -12,6 +12,7 @@ from typing import Final
 
 from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.protocol.outputs import Publish
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import ProcessEvent
 from supvisors.journal import Journal
 from supvisors.wire.dialect2 import RecordMessage
@@ -29,7 +30,7 @@ class EventRing:
     """A ring buffer of the latest process events, for agents that have no journal."""
 
     def __init__(self, size: int = RING_EVENTS) -> None:
-        self._events: deque[tuple[str, str, PublishedEvent]] = deque(maxlen=size)
+        self._events: deque[RecordMessage] = deque(maxlen=size)
         self._high = HighWatermarks()
 
     @property
@@ -43,8 +44,13 @@ class EventRing:
         assert event.source is not None, f"{event.body} has no number"
         if not self._high.advance(event.source):
             return
-        address, boot, number = event.source
-        self._events.append((address, boot, PublishedEvent.of(number, event.body, event.facts)))
+        seq = self._events[-1].seq + 1 if self._events else 1
+        record = RecordMessage(seq, wall_clock_ms(), event.source, event.facts, event.body)
+        self._events.append(record)
+
+    def since(self, t_ms: int) -> list[RecordMessage]:
+        """Return the events that were added since a POSIX time in ms."""
+        return [record for record in self._events if record.t >= t_ms]
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
         """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
@@ -54,12 +60,13 @@ class EventRing:
         """Return the first page of the requested events that are still in the buffer."""
         incarnation = (query.address, query.boot)
         found = [
-            event
-            for address, boot, event in self._events
-            if (address, boot) == incarnation and event.number > query.after
+            record
+            for record in self._events
+            if record.id[:2] == incarnation and record.id[2] > query.after
         ]
+        events = tuple(map(event_of, found[:PAGE_EVENTS]))
         incarnations = tuple(self.incarnations.get(query.address, ()))
-        return EventHistory(query.number, query.address, incarnations, tuple(found[:PAGE_EVENTS]))
+        return EventHistory(query.number, query.address, incarnations, events)
 
 
 def recall(journal: Journal, query: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:

@@ -155,6 +155,8 @@ class SystemHistory:
         self._repeats: dict[tuple[str, str], tuple[int, int]] = {}
         #: When each application that has an outage was first seen as Down.
         self._down_since_ms: dict[str, int] = {}
+        #: The applications that are Down. It is empty while their health is unknown.
+        self.down_now: tuple[str, ...] = ()
 
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
@@ -206,10 +208,11 @@ class SystemHistory:
 
     def add_outages(self, now_ms: int, health: Mapping[str, str]) -> None:
         """Add an entry for each outage that has ended. `health` is empty while it is unknown."""
+        down = [name for name, level in health.items() if level == HealthLevel.DOWN]
+        self.down_now = tuple(down)
         if not health:
             return
         before = self._down_since_ms
-        down = [name for name, level in health.items() if level == HealthLevel.DOWN]
 
         # An operator has started the service again, and it has yet to pass its readiness check.
         down += [name for name in before if health.get(name) == HealthLevel.PROGRESSING]

@@ -30,6 +30,7 @@ from supvisors.domain.notice import Notice
 from supvisors.journal import Journal, PageRead
 from supvisors.journal.availability import Availability
 from supvisors.journal.pending_journal import PendingJournal
+from supvisors.journal.period import PeriodEvents, read_period
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
 from supvisors.publisher import ClientAuth, EventPort, Port, Publisher
@@ -275,6 +276,12 @@ class EventService:
     def is_flushed(self) -> bool:
         """Whether there is a journal, and it has committed the latest event."""
         return self._journal is not None and self._journal.safe[1] == self._journal.last
+
+    async def read_period(self, since_ms: int, until_ms: int | None) -> PeriodEvents:
+        """Read the newest events of a period from the journal, or from memory without one."""
+        if self._journal is None:
+            return PeriodEvents(functools.partial(self._ring.since, since_ms), is_truncated=True)
+        return await read_period(self._journal, since_ms, until_ms)
 
     def journal_counts(self) -> tuple[int, int, int] | None:
         """Return the journal's size in bytes, last record number and lost event count, or None."""

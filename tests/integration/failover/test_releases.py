@@ -264,7 +264,7 @@ def test_status_history_and_events_show_an_update_and_its_reversal(tmp_path: Pat
         shop.wait_result("reverted")
         result = shop.record()["summary"]
         assert shop.run("status").count(result) == 1
-        assert "restarted after shop:web" not in shop.run("history")
+        assert "restarted after shop:web" not in shop.run("history", "--verbose")
 
         assert shop.states_with_cause("revert") == {
             "web": ["STOPPED", "STARTING", "RUNNING"],

@@ -124,7 +124,7 @@ def test_command_is_not_repeated_when_the_http_server_dies(
     shop.gate.unlink()
     wait_copies(shop.cluster, "shop:web_10", ["alpha"])
     tab.wait_consistent(shop.conf)
-    assert run("history", "-c", shop.conf).stdout.count("requested restart_programs") == 1
+    assert run("history", "-v", "-c", shop.conf).stdout.count("requested restart_programs") == 1
 
 
 def test_ui_catches_up_after_the_browser_was_disconnected(

@@ -33,7 +33,7 @@ from tests.support.web.harness import Caller, running
 
 
 def _answer(call: Invocation) -> None:
-    if call.method == "get_history":
+    if call.method in ("get_history", "get_incidents"):
         call.reply(result=[])
     else:
         call.reply(fault="FAILED", text="there is no core")

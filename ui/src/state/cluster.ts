@@ -33,6 +33,7 @@ const EMPTY_SUMMARY: ClusterSummary = {
   application_copies: {},
   conflicts: [],
   fenced: [],
+  floating_addresses: {},
   absent: [],
   warnings: [],
   warning_details: [],

@@ -1,6 +1,6 @@
 // Timeline entries, and how to read the newest ones from a journal that is read oldest first.
-import type { Gap, HistoryEntry, ProcessEvent } from "../api/types";
-import { exitText, PROCESS_STATES, pieces, pluralize, type Tone, toneOf } from "./format";
+import type { Gap, HistoryEntry, Incident, ProcessEvent } from "../api/types";
+import { exitText, isOwn, PROCESS_STATES, pieces, pluralize, type Tone, toneOf } from "./format";
 
 export const ENTRIES_MAX = 10_000;
 /** Limits the server's work for one timeline. Reading a complete window costs 1. */
@@ -8,6 +8,7 @@ const COST_MAX = 32;
 const FIRST_WINDOW_MS = 2000;
 
 export interface Entry {
+  /** Incidents refer to their entries by this key, which `IncidentBody` defines. */
   key: string;
   dateMs: number;
   /** "event", "gap", "incident", or the kind of a history entry. */
@@ -21,13 +22,9 @@ export interface Entry {
   hostDateMs?: number;
   /** The event number on its host, which orders entries within one millisecond. */
   number?: number;
-  /** These are as in a history entry. For an event, `address` is the host that the process left. */
-  code?: string;
+  /** These are as in a history entry. */
   state?: string;
   cause?: string;
-  address?: string;
-  count?: number;
-  firstMs?: number;
   /** The entries of an incident, the newest first. */
   details?: Entry[];
 }
@@ -60,7 +57,6 @@ export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
     number: source[2],
     state: what,
     cause: facts?.cause,
-    address: facts?.previous_address,
   };
 }
 
@@ -88,8 +84,7 @@ export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
 }
 
 export function entryOfHistory(entry: HistoryEntry): Entry {
-  const { date_ms, first_ms, address, kind, who, what, why, failure, code, state, cause, count } =
-    entry;
+  const { date_ms, first_ms, address, kind, who, what, why, failure, code, state, cause } = entry;
   const hostState = code === "host_state_changed" && state;
   return {
     // A crash loop keeps its key while its count grows.
@@ -101,13 +96,39 @@ export function entryOfHistory(entry: HistoryEntry): Entry {
     host: "",
     why,
     tone: failure ? "bad" : hostState ? toneOf(hostState) : undefined,
-    code,
     state,
     cause,
-    address,
-    count,
-    firstMs: first_ms,
   };
+}
+
+/** Returns whether an entry is hidden by default. Crashes of Supvisors' own programs are shown. */
+export const isInternal = ({ who, kind, state, cause }: Entry) =>
+  state === "CHECKING" || (isOwn(who) && kind !== "crash" && cause !== "crash");
+
+function entryOfIncident({ id, date_ms, kind, who, what, why, failure }: Incident): Entry {
+  const calmTone = kind === "return" ? "good" : "rest";
+  const tone = failure ? "bad" : calmTone;
+  const key = `incident ${id}`;
+  return { key, dateMs: date_ms, kind: "incident", who, what, host: "", why, tone, details: [] };
+}
+
+/** Replaces the entries that the agent has assigned to an incident with one row, newest first. */
+export function foldIncidents(entries: Entry[], incidents: Incident[]): Entry[] {
+  const owners = new Map<string, Entry>();
+  for (const incident of incidents) {
+    // The timeline has a row for each of these entries anyway.
+    if (incident.kind === "other") continue;
+    const row = entryOfIncident(incident);
+    for (const key of incident.entries) owners.set(key, row);
+  }
+
+  const rows = new Set<Entry>();
+  for (const entry of entries) {
+    const owner = owners.get(entry.key);
+    owner?.details?.push(entry);
+    rows.add(owner ?? entry);
+  }
+  return [...rows].sort((a, b) => b.dateMs - a.dateMs);
 }
 
 /** Returns a case-insensitive test for whether a text contains every word of a search. */

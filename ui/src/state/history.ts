@@ -3,8 +3,8 @@ import { signal } from "@preact/signals";
 import { useEffect, useMemo } from "preact/hooks";
 import { call } from "../api/session";
 import { ask, serverNowMs } from "../api/socket";
-import type { Message } from "../api/types";
-import { entryListeners, isJoined, recentEntries } from "./cluster";
+import type { Incident, Message } from "../api/types";
+import { clusterSummary, entryListeners, isJoined, recentEntries } from "./cluster";
 import {
   ENTRIES_MAX,
   type Entry,
@@ -37,6 +37,9 @@ export class History {
   entries: Entry[] = [];
   /** Entries before this time may be missing; Infinity until the journal has been read. */
   completeMs = Infinity;
+  incidents: Incident[] = [];
+  /** Counts the entries that were added or updated. */
+  additions = 0;
   problem = "";
   /** Components read this signal to re-render, because the other fields change in place. */
   readonly revision = signal(0);
@@ -74,6 +77,7 @@ export class History {
           (each.kind === "crash" && byKey.get(each.key)?.what !== each.what)) &&
         byKey.set(each.key, each),
     );
+    this.additions += fresh.length;
     const all = fresh
       .reverse()
       .concat(this.entries)
@@ -127,6 +131,25 @@ function journal(
   };
 }
 
+/** Returns a function that updates the incidents, if anything that they depend on has changed. */
+function incidentLoader(history: History, { untilMs }: Range) {
+  const secondsSince = (dateMs: number) => Math.floor((serverNowMs() - dateMs) / 1000);
+  let loadedVersion = "";
+
+  return async (abort: AbortSignal) => {
+    const { master, quorum, application_health } = clusterSummary.peek();
+    const version = JSON.stringify([history.additions, master, quorum, application_health]);
+    if (version === loadedVersion) return;
+
+    const period = {
+      seconds: secondsSince(history.firstMs) + OVERLAP_S,
+      skip_seconds: untilMs ? Math.max(1, secondsSince(untilMs)) : 0,
+    };
+    history.incidents = await ask("get_incidents", { ...period, with_entries: true }, abort);
+    loadedVersion = version;
+  };
+}
+
 /** Returns the newest matching entries and keeps them current, also across reconnections. */
 export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX): History {
   const history = useMemo(() => new History(range, most), [JSON.stringify([range, filter])]);
@@ -137,6 +160,9 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
       history.add(entries.filter(passes));
       history.revision.value++;
     };
+    // A filter loads only a part of each incident, so its entries are not grouped.
+    const isGrouped = !Object.values(filter).some(Boolean);
+    const loadIncidents = incidentLoader(history, range);
     let askedMs = history.sinceMs;
     let isRead = false;
     entryListeners.add(add);
@@ -164,12 +190,14 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
                   .at(-HISTORY_ENTRIES_MAX)?.dateMs ?? 0,
             ),
           );
-          add([...past.entries, ...recentEntries]);
+          history.add([...past.entries, ...recentEntries].filter(passes));
           isRead = true;
         }
         askedMs = nowMs;
+        history.add(historyEntries.filter(passes));
+        if (isGrouped) await loadIncidents(abort);
         history.problem = "";
-        add(historyEntries);
+        history.revision.value++;
       },
       (problem) => {
         history.problem = problem;

@@ -1,8 +1,19 @@
 // Sorts the processes into the groups of the overview's map, and decides how each chip looks.
 import { computed } from "@preact/signals";
-import type { ProcessBody } from "../api/types";
+import { serverNowMs } from "../api/socket";
+import type { ClusterProblem, Job, ProcessBody } from "../api/types";
 import { clusterSummary, health, processes, revision } from "./cluster";
-import { byName, formatList, isOwn, type Tone, toneOf, worstHealth } from "./format";
+import {
+  byName,
+  dateText,
+  formatList,
+  isOwn,
+  pluralize,
+  type Tone,
+  toneOf,
+  worstHealth,
+} from "./format";
+import { zone } from "./route";
 import { hostsDown } from "./summary";
 
 export interface Look {
@@ -11,6 +22,8 @@ export interface Look {
   note: string;
   /** The process is no longer on the host whose card shows it. */
   isGone?: boolean;
+  /** A scheduled job needs room for its last result and its next time. */
+  isWide?: boolean;
 }
 
 /** The namespecs on one card, by tone. The keys are ordered worst first. */
@@ -45,33 +58,85 @@ const missing = computed(
     ),
 );
 
-/** For each host that has a problem, whether each process that was lost with it has moved. */
+type Affected = ClusterProblem["processes"][number];
+
+/** For each host that has a problem, the processes that were lost with it. */
 const losses = computed(() => {
-  const found = new Map<string, Map<string, boolean>>();
+  const found = new Map<string, Map<string, Affected>>();
   for (const { subject, processes } of clusterSummary.value.problems) {
-    const moves = processes.map((each) => [each.namespec, each.has_moved] as const);
-    if (subject.startsWith("host:")) found.set(subject.slice("host:".length), new Map(moves));
+    const lost = new Map(processes.map((each) => [each.namespec, each]));
+    if (subject.startsWith("host:")) found.set(subject.slice("host:".length), lost);
   }
   return found;
 });
+
+const jobs = computed(() => new Map(clusterSummary.value.jobs.map((job) => [job.namespec, job])));
+
+/** The processes that keep crashing. Between two crashes, their state is RUNNING. */
+const crashing = computed(
+  () =>
+    new Set(
+      clusterSummary.value.warning_details
+        .filter(({ code }) => code === "crash_loop" || code === "keeps_failing")
+        .map(({ subject }) => subject.slice("process:".length)),
+    ),
+);
+
+function isCrashing(name: string, { addresses }: ProcessBody, host?: string): boolean {
+  if (!crashing.value.has(name)) return false;
+  if (!host || addresses.length === 1) return true;
+
+  // The copies on other hosts may be healthy.
+  return clusterSummary.value.problems.some(({ processes }) =>
+    processes.some((each) => each.namespec === name && each.address === host && !each.has_moved),
+  );
+}
+
+const DAY_MS = 86_400_000;
+
+/** Returns a time as "02:30", or as its date if it is more than a day away. */
+function shortTime(dateMs: number): string {
+  const isUtc = zone.value === "utc";
+  const text = dateText(dateMs, isUtc);
+  if (Math.abs(dateMs - serverNowMs()) > DAY_MS) return text.slice(0, 10);
+  return text.slice(11, 16) + (isUtc ? "Z" : "");
+}
+
+function lookOfIdleJob({ result, failed, ended_ms, next_ms }: Job): Look {
+  const last = result ? `${result} ${shortTime(ended_ms)}` : "no run yet";
+  const next = next_ms ? `next ${shortTime(next_ms)}` : "suspended";
+  return { tone: failed ? "bad" : "rest", note: `${last} · ${next}`, isWide: true };
+}
+
+/** Returns the look of a process on the card of a host where it no longer runs. */
+function lookOfAbsent(name: string, { addresses }: ProcessBody, host: string): Look {
+  const lost = losses.value.get(host)?.get(name);
+  if (lost && (lost.has_moved || lost.is_moving) && addresses.length)
+    return { tone: "rest", note: `moved to ${addresses[0]}`, isGone: true };
+  if (lost && !lost.has_moved)
+    return { tone: "bad", note: lost.is_moving ? "waits to move" : "lost", isGone: true };
+  return { tone: "rest", note: "no longer here", isGone: true };
+}
 
 /** Returns the look of the copy on `host`, or of the whole process without a host. */
 function lookOfBody(name: string, body: ProcessBody, host?: string): Look {
   const { addresses, statename, expected_exit } = body;
   const down = unreachable.value;
-  if (host && !addresses.includes(host)) {
-    const hasMoved = losses.value.get(host)?.get(name);
-    if (hasMoved === false) return { tone: "bad", note: "lost", isGone: true };
-    const note = hasMoved && addresses.length ? `moved to ${addresses[0]}` : "no longer here";
-    return { tone: "rest", note, isGone: true };
-  }
+  if (host && !addresses.includes(host)) return lookOfAbsent(name, body, host);
+
   if (!addresses.length) {
+    const job = jobs.value.get(name);
+    if (job) return lookOfIdleJob(job);
+    if (isCrashing(name, body)) return { tone: "bad", note: "keeps crashing" };
     const tone = missing.value.has(name) ? "bad" : toneOf(statename, expected_exit);
     return { tone, note: statename.toLowerCase() };
   }
+
   if (host ? down.has(host) : addresses.every((each) => down.has(each)))
     return { tone: "unknown", note: "last known" };
   if (conflicts.value.has(name)) return { tone: "bad", note: "conflict" };
+  if (isCrashing(name, body, host)) return { tone: "bad", note: "keeps crashing" };
+
   const checks = health.peek(name)?.filter((each) => !host || each.address === host);
   const state = (checks && worstHealth(statename, checks)?.statename) ?? statename;
   return { tone: toneOf(state, expected_exit), note: state.toLowerCase() };
@@ -88,6 +153,21 @@ export function lookOf(name: string, host?: string): Look {
   return { ...look, note: `${state}on ${formatList(body.addresses, 2)}` };
 }
 
+/** Returns where the processes of a lost host went, or what an idle host is ready to take over. */
+export function hostRemark(host: string, isIdle: boolean): string {
+  const moved = [...(losses.value.get(host)?.values() ?? [])].filter((each) => each.has_moved);
+  if (moved.length) {
+    const targets = [...new Set(moved.map((each) => each.address))];
+    return `${pluralize(moved.length, "process", "processes")} moved to ${formatList(targets, 3)}`;
+  }
+  if (!isIdle) return "";
+
+  const covered = Object.entries(clusterSummary.value.standbys ?? {})
+    .filter(([, { ready }]) => ready.includes(host))
+    .map(([application]) => application);
+  return covered.length ? `Standby for ${formatList(covered, 3)}` : "";
+}
+
 function add(groups: Map<string, Members>, group: string, name: string, tone: Tone): void {
   if (!groups.has(group)) groups.set(group, noMembers());
   groups.get(group)?.[tone].push(name);
@@ -96,12 +176,25 @@ function add(groups: Map<string, Members>, group: string, name: string, tone: To
 /** Each process with whether it is part of Supvisors, in which case only a failure is shown. */
 const listed = computed(() => processes.names.value.map((name) => [name, isOwn(name)] as const));
 
-/** The processes on each host, those that should run but run nowhere, and the stopped ones. */
+/** The processes on each host, those that should run but run nowhere, idle jobs and the rest. */
 export const byHost = computed(() => {
   void revision.value;
   const groups = new Map<string, Members>();
   const down = noMembers();
+  const scheduled = noMembers();
   const stopped = noMembers();
+
+  // A lost process stays on the card of its host until another host starts it.
+  const onLostHosts = new Set<string>();
+  for (const [host, lost] of losses.value) {
+    for (const name of lost.keys()) {
+      const { tone, isGone } = lookOf(name, host);
+      if (!isGone || tone !== "bad" || isOwn(name)) continue;
+      add(groups, host, name, tone);
+      onLostHosts.add(name);
+    }
+  }
+
   for (const [name, isBuiltIn] of listed.value) {
     const body = processes.peek(name)?.body;
     if (!body) continue;
@@ -109,18 +202,13 @@ export const byHost = computed(() => {
       const { tone } = lookOfBody(name, body, host);
       if (!isBuiltIn || tone === "bad") add(groups, host, name, tone);
     }
-    if (body.addresses.length) continue;
+    if (body.addresses.length || onLostHosts.has(name)) continue;
     const { tone } = lookOfBody(name, body);
-    if (tone === "bad") down.bad.push(name);
+    if (jobs.value.has(name)) scheduled[tone].push(name);
+    else if (tone === "bad") down.bad.push(name);
     else if (!isBuiltIn) stopped[tone].push(name);
   }
-  for (const [host, lost] of losses.value) {
-    for (const namespec of lost.keys()) {
-      const { tone, isGone } = lookOf(namespec, host);
-      if (isGone && !isOwn(namespec)) add(groups, host, namespec, tone);
-    }
-  }
-  return { groups, down, stopped };
+  return { groups, down, scheduled, stopped };
 });
 
 /** The processes of each application. */

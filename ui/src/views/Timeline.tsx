@@ -17,11 +17,10 @@ import {
   State,
   TONE_ICONS,
 } from "../components/text";
-import { clockAheadMs, clusterSummary, freshness } from "../state/cluster";
-import { type Entry, entryTest, type Filter } from "../state/entries";
+import { clockAheadMs, clusterSummary } from "../state/cluster";
+import { type Entry, entryTest, type Filter, foldIncidents, isInternal } from "../state/entries";
 import { dateText, formatDuration, isOwn, pluralize } from "../state/format";
 import { type History, useHistory } from "../state/history";
-import { groupIncidents, isInternal } from "../state/incidents";
 import { go, linkTo, linkWith, type Query, query } from "../state/route";
 import { STATES } from "./Processes";
 
@@ -35,17 +34,15 @@ const LATE_MS = 5000;
 const ALL = "all";
 
 /** Returns the incidents and other entries that match a filter. */
-export function rowsOf({ entries }: History, filter: Query): Entry[] {
-  const { find, wrong, state, host, application, process, kind, until } = filter;
+export function rowsOf({ entries, incidents }: History, filter: Query): Entry[] {
+  const { find, wrong, state, host, application, process, kind } = filter;
   const matches = entryTest({ find, wrong });
   const hasInternal = kind === ALL || find || isOwn(process ?? application ?? "");
   const isListed = (entry: Entry) => hasInternal || !isInternal(entry);
   // These filters load only a part of an incident, so its summary could be wrong.
   if (state || host || application || process || kind)
     return entries.filter(isListed).filter(matches);
-  const { master, quorum, application_health } = clusterSummary.value;
-  const health = freshness.value === "live" && master && quorum ? application_health : {};
-  return groupIncidents(entries, { endsNow: !until, health }).flatMap((row) => {
+  return foldIncidents(entries, incidents).flatMap((row) => {
     if (!row.details) return isListed(row) && matches(row) ? row : [];
     if (matches(row) && !find) return { ...row, details: row.details.filter(isListed) };
     const found = find ? row.details.filter(matches) : [];

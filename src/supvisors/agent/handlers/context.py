@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence, Set
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence, Set
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, Protocol, TypeVar, overload
@@ -36,6 +36,7 @@ from supvisors.domain.runs import ProgramKind
 from supvisors.domain.sections import GroupSections
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
+from supvisors.journal.period import PeriodEvents
 
 #: The names of the cluster's processes, by application.
 ProcessNames = Mapping[str, Sequence[str]]
@@ -145,6 +146,10 @@ class BackupFiles(Protocol):
         """Validate a backup, and return it with the effect that restoring it would have."""
 
 
+async def _no_events(_since_ms: int, _until_ms: int | None) -> PeriodEvents:
+    return PeriodEvents(tuple, is_truncated=True)
+
+
 @dataclass(frozen=True)
 class CommandContext:
     """The state and the services that a command handler can use.
@@ -165,6 +170,8 @@ class CommandContext:
         role: the caller's role. Only HTTP callers can have `operate`.
         availability: see `Availability.of`.
         why_application: returns the status of each process of an application, by namespec.
+        read_events: see `read_period`.
+        down_now: the applications that were Down in the latest sample of their health.
     """
 
     make_view: Callable[[], ClusterView]
@@ -185,6 +192,9 @@ class CommandContext:
     role: Role = Role.ADMIN
     availability: Callable[[str, int], Mapping[int, Durations] | None] = lambda _name, _now_ms: None
     why_application: Callable[[str], Mapping[str, SlotStatus | None]] = lambda _name: {}
+    read_events: Callable[[int, int | None], Awaitable[PeriodEvents]] = _no_events
+    down_now: Sequence[str] = ()
+    local_host: str = ""
 
     @cached_property
     def view(self) -> ClusterView:
@@ -278,7 +288,9 @@ class Survey(Generic[_Result_co]):
 class FromDisk(Generic[_Result_co]):
     """Returned by a command handler that continues in `work`, because it must wait for a disk."""
 
-    work: Callable[[], Coroutine[None, None, _Result_co | Deferred[_Result_co]]]
+    work: Callable[
+        [], Coroutine[None, None, _Result_co | Deferred[_Result_co] | Computation[_Result_co]]
+    ]
 
 
 @dataclass(frozen=True, slots=True)
@@ -295,6 +307,8 @@ class Computation(Generic[_Result_co]):
     Attributes:
         work: runs in a forked child process. It returns a JSON-serializable value, or raises
             `CommandRejectedError`.
+        name: what error messages call the work.
     """
 
     work: Callable[[], _Result_co]
+    name: str = "dry run"

@@ -242,6 +242,7 @@ def _summary(view: ClusterView, rules: RuleBook, stream: str) -> results.Summary
         "quorum": view.has_quorum,
         "conflicts": list(view.conflicts),
         "fenced": [each.address for each in view.fences if each.fenced],
+        "floating_addresses": dict(view.floating_addresses),
         "stream": stream,
         "rules": dict(view.rules).get(view.local, ""),
         "managed": list(filter(rules.is_managed, (e.application_name for e in view.applications))),

@@ -11,6 +11,7 @@ from supvisors.agent.serving.control_socket import SUMMARY_SHARE
 from supvisors.core import ClusterView
 from supvisors.core.explain.health import AlarmWatch
 from supvisors.core.protocol.outputs import Publish
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import AlarmStatus
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
@@ -43,7 +44,13 @@ class Alarms:
             view: returns None while this agent cannot or need not assess them.
         """
         began_s = time.thread_time()
-        self.update(self._watch.assess(time.monotonic(), view(), self.raised))
+        current = view()
+        self.update(self._watch.assess(time.monotonic(), current, self.raised))
+
+        # A host that is cut off cannot know whether an application runs elsewhere.
+        is_informed = current is not None and current.master is not None and current.has_quorum
+        self._events.history.add_outages(wall_clock_ms(), self._watch.levels if is_informed else {})
+
         pause_s = max(PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)
         asyncio.get_running_loop().call_later(pause_s, self.watch, view)
 

@@ -323,7 +323,7 @@ class CommandRunner:
             if isinstance(command, handlers.FromDisk):
                 self._dispatch(call, await command.work())
             else:
-                call.reply(result=await self._worker.compute(command.work, call.by))
+                call.reply(result=await self._worker.compute(command.work, call.by, command.name))
         except handlers.CommandRejectedError as error:
             call.fail(error)
 

@@ -40,11 +40,14 @@ class ForkedWorker:
         self._caller_locks: dict[str, asyncio.Lock] = {}
         self._waiting_counts: Counter[str] = Counter()
 
-    async def compute(self, work: Callable[[], object], caller: str = "") -> object:
+    async def compute(
+        self, work: Callable[[], object], caller: str = "", name: str = "dry run"
+    ) -> object:
         """Call `work` in a child process, and return its result, which must be JSON-serializable.
 
         Args:
             caller: the name of the caller. All callers without a name share one queue.
+            name: what error messages call the work.
 
         Raises:
             CommandRejectedError: `work` raised it, failed or timed out, or the caller's queue is
@@ -52,8 +55,7 @@ class ForkedWorker:
         """
         if self._waiting_counts[caller] >= WAITING_MAX:
             text = (
-                f"{WAITING_MAX} dry runs from this caller are already waiting. "
-                "Hint: try again later"
+                f"{WAITING_MAX} {name}s from this caller are already waiting. Hint: try again later"
             )
             raise CommandRejectedError(UNAVAILABLE, text)
 
@@ -64,12 +66,12 @@ class ForkedWorker:
                 rejection, result = json.loads(await _in_fork(work))
         except TimeoutError:
             text = (
-                f"the dry run timed out after {self._timeout_s:g} s. "
+                f"the {name} timed out after {self._timeout_s:g} s. "
                 "Hint: try it with fewer processes"
             )
             raise CommandRejectedError("FAILED", text) from None
         except (OSError, ValueError) as error:
-            text = f"the dry run failed ({error}). Hint: see 'supervisorctl tail supvisors'"
+            text = f"the {name} failed ({error}). Hint: see 'supervisorctl tail supvisors'"
             raise CommandRejectedError("FAILED", text) from error
         finally:
             self._waiting_counts[caller] -= 1

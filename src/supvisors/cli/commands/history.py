@@ -1,4 +1,4 @@
-"""`supvisors history`: prints past crashes, host failures, elections and commands, one per line."""
+"""`supvisors history`: prints past incidents, or every entry of the history."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from supvisors.api.results import HistoryEntryBody
+from supvisors.api.results import HistoryEntryBody, IncidentBody
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -40,41 +40,81 @@ def history(
             help="How far to go back: a duration (90s, 30m, 8h, 7d) or a date (2026-01-31T12:00).",
         ),
     ] = "8h",
+    verbose: Annotated[
+        bool, typer.Option("--verbose", "-v", help="List every entry instead of the incidents.")
+    ] = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show past crashes, host failures, elections and commands.
+    """Show past incidents: host failures, crashes, updates and commands.
 
-    Each line shows the time, the subject, the event and its cause, oldest first. The history covers
-    hosts, master elections, plans, conflicts, operator commands, updates and crashes. A crash loop
-    is one entry with a count, at the time of its latest crash. An automatic restart that keeps
-    recurring is listed at most five times. To include every state change of programs, use
-    'supvisors events --since 8h'.
+    Each line is one incident, oldest first: what happened, where the programs went, and how long
+    they were down. A crash loop is one line with a count, at the time of its latest crash.
+
+    --verbose and --json list every entry, including the states of hosts, master elections and
+    plans. An automatic restart that keeps recurring is listed at most five times. To include every
+    state change of programs, use 'supvisors events --since 8h'.
     """
     agent = server.connect(conf)
-    entries = agent.get_history(_age_s(as_since(since)))
+    seconds = _age_s(as_since(since))
+
+    incidents = None
+    if not verbose and not as_json:
+        try:
+            incidents = agent.get_incidents(seconds)
+        except CommandError as error:
+            # An older agent, or one whose disk hangs, still has the entries. Otherwise this raises.
+            agent.get_history(0)
+            print_notice(f"listing every entry, because the incidents are unavailable: {error}")
+
     expanded = expand(agent, names or ())
-    found = _mentioning([*(names or ()), *expanded], entries)
-    if names and not found:  # a name that is in the history need not exist any more
+    wanted = [*(names or ()), *expanded]
+    entries = []
+    if incidents is None:
+        entries = _mentioning(wanted, agent.get_history(seconds))
+        lines = [line(entry) for entry in entries]
+    else:
+        lines = [_incident_text(incident) for incident in _involving(wanted, incidents)]
+
+    if names and not lines:  # a name that is in the history need not exist any more
         check_names(agent.get_status(), either=expanded)
+
     with suppress_broken_pipe():
         if as_json:
-            print(json_text(found, indent=2))
-            return
-        for entry in found:
-            print(line(entry))
-        if not found:
-            print(f"no history entries found (--since {since})")
+            print(json_text(entries, indent=2))
+        else:
+            missing = "history entries" if incidents is None else "incidents"
+            print("\n".join(lines) or f"no {missing} found (--since {since})")
+
+
+def _incident_text(incident: IncidentBody) -> str:
+    """Format an incident as one line in the local time zone, and its reason as a second one."""
+    date = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(incident["date_ms"] // 1000))
+    sentence = f"{incident['who']} {incident['what']}".lstrip()
+    text = f"{date}  {printable(sentence)}"
+    if incident["why"]:
+        text += f"\n{' ' * len(date)}    {printable(incident['why'])}"
+    return text
+
+
+def _has_any(names: Collection[str], texts: Collection[str]) -> bool:
+    """Return whether the texts have one of `names`, or `names` is empty."""
+    subjects = (as_namespec(name).removesuffix(":*") for name in names)
+    return not names or any(is_mentioned(subject, texts) for subject in subjects)
+
+
+def _involving(names: Collection[str], incidents: list[IncidentBody]) -> list[IncidentBody]:
+    return [
+        incident
+        for incident in incidents
+        if _has_any(names, (incident["what"], incident["why"], *incident["names"]))
+    ]
 
 
 def _mentioning(names: Collection[str], entries: list[HistoryEntryBody]) -> list[HistoryEntryBody]:
     """Return the history entries whose text has one of `names`, or all if `names` is empty."""
-    subjects = [as_namespec(name).removesuffix(":*") for name in names]
     return [
-        entry
-        for entry in entries
-        if not subjects
-        or any(is_mentioned(name, (entry["who"], entry["what"], entry["why"])) for name in subjects)
+        entry for entry in entries if _has_any(names, (entry["who"], entry["what"], entry["why"]))
     ]
 
 

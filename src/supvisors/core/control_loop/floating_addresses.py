@@ -30,6 +30,20 @@ class FloatingAddresses:
             self._programs_by_ip[ip].add(namespec)
             self._ips_by_program.setdefault(namespec, set()).add(ip)
 
+    def current(self) -> dict[str, str]:
+        """Return the address of each program, as configured on the host where it runs."""
+        found = {}
+        for namespec in self._ips_by_program:
+            process = self._processes.find(namespec)
+            if process is None:
+                continue
+
+            for host in process.alive or process.infos:
+                if ip := self._ip_at(namespec, host.name):
+                    found[namespec] = ip
+                    break
+        return found
+
     def rivals(self, namespec: str) -> Iterator[tuple[str, str]]:
         """Yield each address of a program, with each program of another group that has had it."""
         group = namespec.partition(":")[0]

@@ -173,6 +173,11 @@ class AlarmWatch:
         self._masterless_s: float | None = None
         self._had_master = False
 
+    @property
+    def levels(self) -> Mapping[str, HealthLevel]:
+        """The status of each application in the last view. It is empty if that was not assessed."""
+        return self._before
+
     def assess(
         self, now_s: float, view: ClusterView | None, raised: Iterable[AlarmStatus]
     ) -> tuple[AlarmStatus, ...] | None:

@@ -34,6 +34,12 @@ def _last_run(status: JobStatus) -> str:
     return f"its last run {ending} on {job.address} at {time_text(job.ended_s)}{error}"
 
 
+def _short_time(time_s: int, now_s: int) -> str:
+    """Format a POSIX time, without its date if that is today."""
+    today = time_text(now_s).partition(" ")[0]
+    return time_text(time_s).removeprefix(f"{today} ")
+
+
 def job_findings(jobs: Iterable[JobStatus], now_s: int) -> Iterator[Finding]:
     """Yield a finding for each job that hangs, has failed since its last success, or cannot run."""
     for status in jobs:
@@ -54,10 +60,11 @@ def _finding(status: JobStatus, now_s: int) -> Finding | None:
         warning = Notice("job_overdue", f"the scheduled job {title}: {reason}", hint)
         actions = (action(f"Restart {name}", "restart_programs", name=name),)
     elif job.has_failed:
-        title = f"{name} has {'failed' if job.result is JobResult.FAILED else 'not completed'}"
+        outcome = "failed" if job.result is JobResult.FAILED else "not completed"
+        title = f"{name} {_ENDINGS.get(job.result, 'failed')} at {_short_time(job.ended_s, now_s)}"
         reason = _last_run(status)
         hint = f"see 'supvisors tail {name}'; 'supvisors start {name}' runs it now"
-        warning = Notice("job_failed", f"the scheduled job {title}: {reason}", hint)
+        warning = Notice("job_failed", f"the scheduled job {name} has {outcome}: {reason}", hint)
     elif job.due_s > now_s + CLOCK_ERROR_MAX_S:
         title = f"{name} is delayed"
         reason = f"a clock was set back, so it does not run before {time_text(status.next_s)}"

@@ -15,6 +15,7 @@ POLLED: dict[str, list[object]] = {
     "why_application": ["shop"],
     "read_output": ["shop:web", "", "stdout", 0, 100, ""],
     "get_history": [60],
+    "get_incidents": [60, 0, True],
     "get_host_statistics": ["alpha"],
     "get_process_statistics": ["alpha"],
     "get_statistics_history": ["alpha", "shop:web"],

@@ -12,6 +12,7 @@ import {
   byApplication,
   byHost,
   countOf,
+  hostRemark,
   type Look,
   lookOf,
   type Members,
@@ -76,13 +77,15 @@ function applicationGroups(): Group[] {
   });
 }
 
-function Chip({ name, isShort, tone, note, isGone }: Look & { name: string; isShort: boolean }) {
+function Chip(props: Look & { name: string; isShort: boolean }) {
+  const { name, isShort, tone, note, isGone, isWide } = props;
+  const ip = clusterSummary.value.floating_addresses[name];
   return useMemo(() => {
     const Icon = isGone && tone === "rest" ? ArrowRight : TONE_ICONS[tone];
     const cut = name.indexOf(":") + 1;
     return (
       <a
-        class={`chip tone-${tone}${isGone ? " gone" : ""}`}
+        class={`chip tone-${tone}${isGone ? " gone" : ""}${isWide ? " full-row" : ""}`}
         href={linkToDetail(`process:${name}`)}
         title={`${name}: ${note}`}
         data-cursor={`process:${name}`}
@@ -91,14 +94,14 @@ function Chip({ name, isShort, tone, note, isGone }: Look & { name: string; isSh
         <Icon />
         <span class="chip-name">
           <bdi>
-            <span class={isShort ? "unseen" : "quiet"}>{name.slice(0, cut)}</span>
-            {name.slice(cut)}
+            <span class={isShort || ip ? "unseen" : "quiet"}>{name.slice(0, cut)}</span>
+            {ip ?? name.slice(cut)}
           </bdi>
         </span>{" "}
         <small>{note}</small>
       </a>
     );
-  }, [name, isShort, tone, note, isGone, query.value]);
+  }, [name, ip, isShort, tone, note, isGone, isWide, query.value]);
 }
 
 interface CardProps {
@@ -119,6 +122,7 @@ function Card({ label, class: kind, head, members, most, more, group }: CardProp
   const shown = useHeldOrder(names, isHeld, label).shown.slice(0, 2 * most);
   const hidden = countOf(members) - names.length;
   const host = group?.kind === "host" ? group.name : undefined;
+  const remark = host && hostRemark(host, !names.length);
   return (
     <div class={`map-card ${kind}`} role="group" aria-label={label}>
       {head}
@@ -136,7 +140,7 @@ function Card({ label, class: kind, head, members, most, more, group }: CardProp
             {formatNumber(hidden)} more
           </a>
         )}
-        {!shown.length && <p class="quiet">No processes</p>}
+        {(remark || !shown.length) && <p class="quiet">{remark || "No processes"}</p>}
       </div>
     </div>
   );
@@ -206,7 +210,7 @@ function GroupCard({ group, most }: { group: Group; most: number }) {
 
 /** The cards of the processes that are on no host. */
 function Nowhere({ most }: { most: number }) {
-  const { down, stopped } = byHost.value;
+  const { down, scheduled, stopped } = byHost.value;
   const card = (label: string, tone: Tone, members: Members, about: string, more: string) => {
     const Icon = TONE_ICONS[tone];
     const head = (
@@ -233,6 +237,7 @@ function Nowhere({ most }: { most: number }) {
   return (
     <>
       {card("Not running", "bad", down, "failed or lost", linkTo("processes", { wrong: "1" }))}
+      {card("Scheduled jobs", "rest", scheduled, "between runs", linkTo("processes"))}
       {card("Stopped", "rest", stopped, "stopped or finished", linkTo("processes"))}
     </>
   );

@@ -17,6 +17,8 @@ import { linkTo } from "../../state/route";
 const PROCESSES_MAX = 5;
 /** Limits the queries: a network partition may leave hundreds of conflicts, and each is costly. */
 const DATED_MAX = 10;
+/** The codes of the problems whose cause only the program's own output can show. */
+const EXPLAINED_BY_LOG = ["job_failed", "job_overdue", "crash_loop", "keeps_failing"];
 
 /** The hosts on which a process in conflict runs, and for how long. */
 function Copies({ name, isDated }: { name: string; isDated: boolean }) {
@@ -47,18 +49,37 @@ function Copies({ name, isDated }: { name: string; isDated: boolean }) {
   );
 }
 
+type AffectedProcess = ClusterProblem["processes"][number];
+
+/** Groups the processes that have moved to the same host, or are down for the same reason. */
+function byOutcome(processes: AffectedProcess[]) {
+  const groups = new Map<string, AffectedProcess & { names: string[] }>();
+  for (const each of processes) {
+    const outcome = each.has_moved ? each.address : each.reason;
+    const names = [...(groups.get(outcome)?.names ?? []), each.namespec];
+    groups.set(outcome, { ...each, names });
+  }
+  return [...groups.values()];
+}
+
 function Affected({ problem }: { problem: ClusterProblem }) {
   const shown = problem.processes.slice(0, PROCESSES_MAX);
   const more = problem.more + problem.processes.length - shown.length;
   // The title and the reason already describe a process that is the subject of the problem.
-  if (shown.every(({ namespec }) => problem.subject === `process:${namespec}`)) return null;
+  const others = shown.filter(({ namespec }) => problem.subject !== `process:${namespec}`);
+  if (!others.length) return null;
   return (
     <ul class="affected">
-      {shown.map(({ namespec, has_moved, address, reason }) => (
-        <li key={namespec}>
+      {byOutcome(others).map(({ names, has_moved, address, reason }) => (
+        <li key={names[0]}>
           {has_moved ? <ArrowRight class="good" /> : <CircleX class="bad" />}
           <p>
-            <Name kind="process" name={namespec} />{" "}
+            {names.map((name, index) => (
+              <>
+                {index > 0 && ", "}
+                <Name kind="process" name={name} />
+              </>
+            ))}{" "}
             {has_moved ? (
               `moved to ${address}`
             ) : (
@@ -126,7 +147,7 @@ interface ProblemProps {
 }
 
 function Problem({ problem, conflictIndex, ask }: ProblemProps) {
-  const { id, subject, title, reason, actions } = problem;
+  const { id, code, subject, title, reason, actions } = problem;
   const conflicts = clusterSummary.value.conflicts.length;
   return (
     <>
@@ -137,6 +158,11 @@ function Problem({ problem, conflictIndex, ask }: ProblemProps) {
       {reason && (
         <p title={reason}>
           <Sentence text={reason} />
+        </p>
+      )}
+      {EXPLAINED_BY_LOG.includes(code) && (
+        <p>
+          <a href={linkTo("logs", { of: subject.slice("process:".length) })}>Open its log</a>
         </p>
       )}
       {conflictIndex < 0 ? (

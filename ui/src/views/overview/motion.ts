@@ -4,6 +4,8 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 
 const FLIGHT_MS = 900;
 const FLIGHTS_MAX = 40;
+/** All chips but those that a held card keeps after their process has left. */
+const CHIPS = ".chip:not(.gone.tone-rest)";
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 /** The position of a chip in the scrolling map, which neither scrolling nor a flight changes. */
@@ -29,7 +31,7 @@ export function useFlights(map: RefObject<HTMLElement | null>): void {
   const hadFocus = !!map.current?.contains(focused);
   useLayoutEffect(() => {
     const before = last.current;
-    const chips = [...(map.current?.querySelectorAll<HTMLElement>(".chip:not(.gone)") ?? [])];
+    const chips = [...(map.current?.querySelectorAll<HTMLElement>(CHIPS) ?? [])];
     const now = new Map(chips.map((chip) => [chip, [chip.offsetLeft, chip.offsetTop] as Spot]));
     last.current = now;
     if (hadFocus && !focused?.isConnected) {

@@ -1,0 +1,175 @@
+"""The input, the intermediate state and the result of the grouping. Times are POSIX ms."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from supvisors.domain.model import ProcessFacts, namespec
+from supvisors.domain.patterns import OWN_GROUPS
+from supvisors.journal.records import CRASH_KIND, HistoryEntry
+from supvisors.journal.system_history import FETCHED_AFTER_MS
+from supvisors.wire.dialect2 import RecordMessage
+
+#: Hosts report independently, so an effect can be recorded this long before its cause.
+EARLY_MS: Final = 1000
+#: An election or an outage that begins within this time of a failure belongs to it.
+SOON_MS: Final = 5000
+#: For this long after a failure or a host's return, automatic starts and stops belong to it.
+SETTLING_MS: Final = 60_000
+
+
+@dataclass(slots=True, eq=False)
+class Entry:
+    """A history entry, with the fields of `HistoryEntry`, or a process event of the kind `event`.
+
+    Attributes:
+        date_ms: when this host recorded it.
+        host: for an event, where it happened. Its `address` is the host that the process has left.
+        first_ms: for an event that was fetched after a disconnection, when it happened.
+        id: see `IncidentBody`.
+    """
+
+    date_ms: int
+    kind: str
+    who: str
+    what: str = ""
+    why: str = ""
+    code: str = ""
+    state: str = ""
+    cause: str = ""
+    host: str = ""
+    address: str = ""
+    count: int = 1
+    first_ms: int = 0
+    is_failure: bool = False
+    id: str = ""
+
+    @classmethod
+    def of_history(cls, entry: HistoryEntry) -> Entry:
+        """Convert a history entry."""
+        entry_id = f"{entry.t_ms} {entry.who} {entry.what} {entry.why}"
+
+        # A crash loop keeps its ID while its count grows.
+        if entry.kind == CRASH_KIND:
+            entry_id = f"{entry.first_ms} {entry.who} {entry.address}"
+
+        return cls(
+            date_ms=entry.t_ms,
+            kind=entry.kind,
+            who=entry.who,
+            what=entry.what,
+            why=entry.why,
+            code=entry.code,
+            state=entry.state,
+            cause=entry.cause,
+            address=entry.address,
+            count=entry.crashes or 1,
+            first_ms=entry.first_ms,
+            is_failure=entry.is_failure,
+            id=entry_id,
+        )
+
+    @classmethod
+    def of_event(cls, record: RecordMessage) -> Entry:
+        """Convert a process event."""
+        event = record.body
+        facts = record.facts or ProcessFacts()
+        happened_ms = 1000 * event.now_s
+        return cls(
+            date_ms=record.t,
+            kind="event",
+            who=namespec(event.group, event.name),
+            why=facts.reason,
+            state=event.state.name,
+            cause=facts.cause,
+            host=event.address,
+            address=facts.previous_address,
+            first_ms=happened_ms if record.t > happened_ms + FETCHED_AFTER_MS else 0,
+            id=" ".join(map(str, record.id)),
+        )
+
+    @property
+    def application(self) -> str:
+        return application_of(self.who)
+
+    @property
+    def is_own(self) -> bool:
+        """Whether it is about the agent or the HTTP server."""
+        return self.application in OWN_GROUPS
+
+
+def application_of(name: str) -> str:
+    """Return the application of a namespec."""
+    return name.partition(":")[0]
+
+
+class IncidentKind(StrEnum):
+    """How an incident began."""
+
+    LOSS = "loss"
+    SHUTDOWN = "shutdown"
+    DRAIN = "drain"
+    RETURN = "return"
+    SELF_FENCE = "self_fence"
+    CRASH = "crash"
+    COMMAND = "command"
+    UPDATE = "update"
+    #: Notable entries that belong to no incident.
+    OTHER = "other"
+
+
+class Outage(NamedTuple):
+    """A completed period in which an application was Down.
+
+    Attributes:
+        began_ms: its detection, or the last heartbeat of a lost host. None if that is unknown.
+    """
+
+    began_ms: int | None
+    ended_ms: int
+    follows_loss: bool
+
+
+@dataclass(slots=True, eq=False)
+class Incident:
+    """One cause, with the entries that it explains.
+
+    Attributes:
+        subject: a host, a process or an application; '' for an update.
+        opening: the first entry, or the one that counts the crashes.
+        last_heartbeat_ms: that of a lost host, if it is known.
+        stopped: the processes that the incident has ended.
+        recovered: by process, the event with which it was RUNNING again.
+        outages: by application.
+        down_now: the applications that are still Down because of it.
+    """
+
+    kind: IncidentKind
+    subject: str
+    title: str
+    opening: Entry
+    began_ms: int
+    ended_ms: float = math.inf
+    last_heartbeat_ms: int | None = None
+    stopped: set[str] = field(default_factory=set)
+    recovered: dict[str, Entry] = field(default_factory=dict)
+    outages: dict[str, list[Outage]] = field(default_factory=dict)
+    down_now: list[str] = field(default_factory=list)
+    entries: list[Entry] = field(default_factory=list)
+
+
+class Summary(NamedTuple):
+    """The description of an incident. `who` and `what` form a sentence, and `why` adds to it."""
+
+    id: str
+    date_ms: int
+    kind: IncidentKind
+    who: str
+    what: str
+    why: str
+    is_failure: bool
+    entries: Sequence[Entry]
