@@ -81,6 +81,8 @@ def demo(
     resolve a conflict caused by a program that runs twice. The database needs a few seconds to
     become ready, and the web servers wait for it, both at the start and after the failover.
 
+    On a terminal, the demo waits until you open the web UI or press Enter before it kills the host.
+
     With --no-page, the demo runs the same steps and prints all events instead.
 
     The demo uses only a temporary directory and loopback addresses. Press Ctrl-C to end it.
@@ -147,7 +149,7 @@ async def _tour_in_web_ui(
         await _wait_for_agent(tour, running)  # the link must work as soon as it is printed
         console.print(
             f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
-            "The demo soon kills a host. It describes each step, both here and in the web UI.\n"
+            "The demo will kill a host. It describes each step, both here and in the web UI.\n"
             "Click a process name to see where it runs, why, and its output.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
             "The other commands, such as status and start, need the same option.\n"

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
+import select
+import sys
 from collections.abc import Callable, Sequence
 from http.client import HTTPConnection
 from typing import Final
@@ -20,9 +23,10 @@ from supvisors.client.commands import CommandFailed, Commands
 #: The name of the token with which the demo sends its commands to the HTTP server.
 DEMO_USER: Final = "ann"
 POLL_S: Final = 0.2
+USER_POLL_S: Final = 0.5
 #: How long the tour waits for the cluster to reach an expected state.
 STEP_TIMEOUT_S: Final = 60.0
-#: How long after the tour's start the first step waits for a browser, in pauses between steps.
+#: Without a terminal, how long the first step waits for a browser, in pauses between steps.
 BROWSER_WAIT_PAUSES: Final = 1.5
 WEB_SERVERS: Final = ("web_1", "web_2")
 
@@ -42,6 +46,27 @@ def _has_browser(host: SupervisordHost) -> bool:
     with contextlib.closing(HTTPConnection("127.0.0.1", host.http_port, timeout=5)) as connection:
         connection.request("GET", "/metrics")
         return b'readers{kind="websocket"} 0' not in connection.getresponse().read()
+
+
+def _is_interactive() -> bool:
+    """Return whether a user sees the demo's output on a terminal, and can press Enter there."""
+    if sys.stdin is None or not sys.stdin.isatty() or not sys.stdout.isatty():
+        return False
+
+    try:
+        # After `supvisors demo &`, a read from the terminal would suspend the demo.
+        return os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
+    except OSError:
+        return True  # a terminal without job control
+
+
+def _has_pressed_enter() -> bool:
+    """Consume a line of the terminal's input without blocking, and return whether there was one."""
+    readable, _, _ = select.select([sys.stdin], [], [], 0)
+    if readable:
+        with contextlib.suppress(OSError):  # the terminal was closed
+            os.read(sys.stdin.fileno(), 4096)
+    return bool(readable)
 
 
 def _is_stable(status: StatusBody) -> bool:
@@ -92,7 +117,13 @@ class DemoTour:
 
     async def run(self) -> None:
         """Run each step once. With a single host, leave out the failover and the conflict."""
-        pause_s, _ = await asyncio.gather(self._first_pause_s(), self._follow_database(WEB_SERVERS))
+        start = self._follow_database(WEB_SERVERS)
+        if _is_interactive():
+            await start
+            pause_s = await self._wait_for_user()
+        else:
+            pause_s, _ = await asyncio.gather(self._first_pause_s(), start)
+
         steps = [self._failover, self._stop, self._conflict]
         if len(self._hosts) <= 1:
             steps = [self._stop]
@@ -110,6 +141,27 @@ class DemoTour:
             "all demo steps are done; the hosts keep running until you press Ctrl-C",
             "start office:printer to see a program fail",
         )
+
+    async def _wait_for_user(self) -> float:
+        """Wait for a browser or for Enter, and return the pause before the first step."""
+        if not await self._is_watched():
+            request = "open the link above, or press Enter," if self._has_web_ui else "press Enter"
+            self._announce(f"the demo is ready: {request} to continue")
+
+        while not await self._is_watched():
+            if not _is_interactive() or _has_pressed_enter():
+                return 0
+            await asyncio.sleep(USER_POLL_S)
+
+        if len(self._hosts) > 1:
+            self._announce("in a moment a host will fail, so keep the Overview open")
+        return self._pause_s
+
+    async def _is_watched(self) -> bool:
+        try:
+            return self._has_web_ui and await asyncio.to_thread(_has_browser, self._hosts[0])
+        except OSError:
+            return False  # the user has restarted the HTTP server
 
     async def _first_pause_s(self) -> float:
         """Wait for a browser; return the pause before the first step, or 0 if none was opened."""
