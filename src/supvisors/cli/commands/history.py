@@ -61,7 +61,7 @@ def history(
     incidents = None
     if not verbose and not as_json:
         try:
-            incidents = agent.get_incidents(seconds)
+            incidents = agent.get_incidents(seconds=seconds)
         except CommandError as error:
             # An older agent, or one whose disk hangs, still has the entries. Otherwise this raises.
             agent.get_history(0)
