@@ -141,4 +141,5 @@ nav:
       - docs/internals/supervisor.md
       - docs/internals/http-server.md
       - docs/internals/web-ui.md
+      - docs/internals/incidents.md
       - docs/internals/releasing.md

@@ -115,3 +115,5 @@ def test_failure_of_a_job_names_its_missing_executable(tmp_path: Path) -> None:
         assert "/no/such" in run("start", "job:job", "-c", hosts.by_name["alpha"].conf).stderr
         (warning,) = wait_for(lambda: hosts.warnings_with("alpha", "job_failed"), hosts.logs)
         assert "/no/such" in warning
+        titles = [problem["title"] for problem in hosts.status("alpha")["problems"]]
+        assert any(title.startswith("job:job failed at ") for title in titles), titles

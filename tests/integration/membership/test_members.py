@@ -24,6 +24,7 @@ from supvisors.api.roles import Role
 from supvisors.client import Event, connect
 from supvisors.storage.tokens import TokenStore, new_token
 from supvisors.web.feed.messages import parse_id
+from tests.support.cli.harness import run
 from tests.support.client.followers import Follower, Followers
 from tests.support.client.languages import commands_of_all
 from tests.support.live.cluster import EVERY_S, LONG, LiveCluster, now, pause
@@ -286,6 +287,17 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     hosts.received["desk"].wait("event", spawned, group="flip", state=10)
     # A client of dialect 1 has each start too, once.
     assert len(hosts.received["desk"].bodies("event", group="flip", state=10)) == spawned
+
+
+def test_history_shows_incidents_on_a_member_and_through_its_http_server(
+    running: tuple[LiveCluster, Caller],
+) -> None:
+    hosts, caller = running
+    assert run("restart", "shop", "-c", hosts.by_name["d1"].conf).returncode == 0
+
+    incident = "  an operator restarted shop"
+    assert incident in run("history", "-c", hosts.by_name["far"].conf).stdout
+    assert incident in run("--server", caller.url, "history").stdout
 
 
 def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(

@@ -16,6 +16,7 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
+from websockets.sync.client import connect
 
 from supvisors.bus.nats.server_conf import Role
 from supvisors.config import BUS_PORT_OFFSETS
@@ -32,7 +33,7 @@ class Demo:
     """A running demo with its own directory for temporary files."""
 
     def __init__(
-        self, directory: Path, *options: str, stdout: int | None = None, has_page: bool = False
+        self, directory: Path, *options: str, stdin: int = subprocess.DEVNULL, stdout: int | None = None, has_page: bool = False
     ) -> None:
         options += () if has_page else ("--no-page",)
         self.output = directory / "output"
@@ -43,7 +44,7 @@ class Demo:
                 [sys.executable, "-m", "supvisors.cli", "demo", *options],
                 stdout=output if stdout is None else stdout,
                 stderr=output,
-                stdin=subprocess.DEVNULL,
+                stdin=stdin,
                 env={**os.environ, "TMPDIR": str(self.tmpdir), MARK: str(self.tmpdir)},
             )
 
@@ -195,6 +196,38 @@ def test_demo_without_a_browser_shows_the_failover_within_30_s_of_its_link(
     demo.wait_text("sign-in link")  # the time until then depends on the machine's load
     wait_for(lambda: demo.has("shop:database now runs on gamma"), demo.text, timeout_s=30)
     demo.check_order("the cluster is Healthy", "the demo kills beta", "the cluster is Degraded")
+
+
+@pytest.mark.parametrize("user_action", ["enter", "browser"])
+def test_demo_on_a_terminal_waits_for_the_user_before_it_kills_a_host(
+    user_action: str, tmp_path: Path, demos: list[Demo]
+) -> None:
+    user_fd, demo_fd = os.openpty()
+    os.set_blocking(user_fd, False)
+    options = "--hosts", "2", "--pause", "0"
+    demos.append(Demo(tmp_path, *options, stdin=demo_fd, stdout=demo_fd, has_page=True))
+    os.close(demo_fd)
+    received = bytearray()
+
+    with open(user_fd, "r+b", buffering=0) as terminal:
+
+        def screen() -> str:
+            received.extend(terminal.read(65536) or b"")
+            return received.decode(errors="replace")
+
+        wait_for(lambda: "the demo is ready" in screen(), screen)
+        time.sleep(3)
+        assert "the demo kills" not in screen()
+
+        if user_action == "enter":
+            terminal.write(b"\n")
+            wait_for(lambda: "the demo kills" in screen(), screen)
+        else:
+            (port,) = re.findall(r"http://127.0.0.1:(\d+)", screen())
+            with connect(f"ws://127.0.0.1:{port}/api/v1/live", proxy=None) as browser:
+                browser.send('{"anonymous": true}')
+                browser.send('{"id": 1, "watch": {}}')
+                wait_for(lambda: "the demo kills" in screen(), screen)
 
 
 def test_demo_in_nats_mode_starts_a_member_and_cleans_up_when_killed(

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import BrowserContext, expect
 
+from tests.support.cli.harness import run
+from tests.support.live.harness import wait_for
 from tests.support.ui.browser import Tab
 from tests.support.ui.shop import Shop
 from tests.support.ui.showcase import showcase
@@ -63,6 +65,10 @@ def test_failover_is_one_row_whose_duration_covers_the_outage(
     found = summary.search(incident.inner_text())
     assert found is not None
     assert shortest_s <= float(found[1]) <= time.monotonic() - killed_s + 5
+
+    # The command line has the same incident, also on a host without an HTTP server.
+    assert found[0] in run("history", "-c", shop.conf).stdout
+    wait_for(lambda: summary.search(run("history", "-c", shop.supervisords["alpha"].conf).stdout))
 
     timeline = tab.grid("Timeline")
     expect(timeline).not_to_contain_text("is no longer Down")

@@ -40,7 +40,7 @@ def test_a_history_entry_is_printed_as_one_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_history=[LOST]), tmp_path) as conf:
-        history(conf=conf)
+        history(conf=conf, verbose=True)
         printed = capsys.readouterr().out
         assert printed == "2026-01-31 14:00:00.123+02:00  beta: RUNNING → SILENT (no beat)\n"
         history(conf=conf, as_json=True)
@@ -58,7 +58,7 @@ def test_since_is_sent_to_the_agent_in_seconds(
 ) -> None:
     stub = Stub(get_history=[])
     with serving(stub, tmp_path) as conf:
-        history(since=since, conf=conf)
+        history(since=since, conf=conf, verbose=True)
     assert stub.asked == [("get_history", seconds)]
     assert capsys.readouterr().out == f"no history entries found (--since {since})\n"
 
@@ -95,3 +95,33 @@ def test_only_events_are_shown_when_the_history_is_unavailable(
     with serving(Stub(get_history=refused("UNKNOWN_METHOD", "get_history")), tmp_path) as conf:
         InterleavedHistory(conf, timedelta(hours=1), print).before(math.inf)
     assert "showing only process events" in capsys.readouterr().err
+
+
+def test_incidents_are_printed_by_default_and_filtered_by_the_names_involved(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    back = {"date_ms": LOST["date_ms"], "who": "beta", "what": "is back", "why": "", "names": []}
+    loss = back | {"what": "stopped responding", "why": "a reason", "names": ["web:db"]}
+    with serving(Stub(get_incidents=[loss, back]), tmp_path) as conf:
+        history(conf=conf)
+        lines = capsys.readouterr().out.splitlines()
+        assert lines == [
+            "2026-01-31 14:00:00  beta stopped responding",
+            "                       a reason",
+            "2026-01-31 14:00:00  beta is back",
+        ]
+
+        history(["web:db"], conf=conf)
+        assert capsys.readouterr().out.splitlines() == lines[:2]
+
+
+def test_every_entry_is_listed_if_the_agent_is_too_old_for_incidents(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    stub = Stub(get_history=[LOST], get_incidents=refused("UNKNOWN_METHOD", "get_incidents"))
+    with serving(stub, tmp_path) as conf:
+        history(conf=conf)
+
+    printed = capsys.readouterr()
+    assert printed.out == f"{line(READ)}\n"
+    assert "listing every entry" in printed.err

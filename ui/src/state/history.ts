@@ -134,18 +134,21 @@ function journal(
 /** Returns a function that updates the incidents, if anything that they depend on has changed. */
 function incidentLoader(history: History, { untilMs }: Range) {
   const secondsSince = (dateMs: number) => Math.floor((serverNowMs() - dateMs) / 1000);
+  // On a member, the incidents can lag behind the health status, so each version is loaded twice.
   let loadedVersion = "";
+  let isConfirmed = false;
 
   return async (abort: AbortSignal) => {
     const { master, quorum, application_health } = clusterSummary.peek();
     const version = JSON.stringify([history.additions, master, quorum, application_health]);
-    if (version === loadedVersion) return;
+    if (version === loadedVersion && isConfirmed) return;
 
     const period = {
       seconds: secondsSince(history.firstMs) + OVERLAP_S,
       skip_seconds: untilMs ? Math.max(1, secondsSince(untilMs)) : 0,
     };
     history.incidents = await ask("get_incidents", { ...period, with_entries: true }, abort);
+    isConfirmed = version === loadedVersion;
     loadedVersion = version;
   };
 }

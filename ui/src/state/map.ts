@@ -153,6 +153,11 @@ export function lookOf(name: string, host?: string): Look {
   return { ...look, note: `${state}on ${formatList(body.addresses, 2)}` };
 }
 
+const isPaused = (application: string) =>
+  clusterSummary.value.warning_details.some(
+    ({ code, subject }) => code === "application_paused" && subject === `application:${application}`,
+  );
+
 /** Returns where the processes of a lost host went, or what an idle host is ready to take over. */
 export function hostRemark(host: string, isIdle: boolean): string {
   const moved = [...(losses.value.get(host)?.values() ?? [])].filter((each) => each.has_moved);
@@ -164,7 +169,7 @@ export function hostRemark(host: string, isIdle: boolean): string {
 
   const covered = Object.entries(clusterSummary.value.standbys ?? {})
     .filter(([, { ready }]) => ready.includes(host))
-    .map(([application]) => application);
+    .map(([name]) => (isPaused(name) ? `${name} (failover paused)` : name));
   return covered.length ? `Standby for ${formatList(covered, 3)}` : "";
 }
 

@@ -1,6 +1,6 @@
 // Tests of the logic that needs no browser. The browser tests are in tests/integration/ui/.
 import { expect, test } from "vitest";
-import { type Entry, entryOfGap, entryOfHistory, entryTest, readNewest } from "./entries";
+import { type Entry, entryOfGap, entryOfHistory, entryTest, foldIncidents, isInternal, readNewest } from "./entries";
 import { dateText, worstHealth } from "./format";
 
 const historyEntry = (date_ms: number, why = "") =>
@@ -66,4 +66,21 @@ test("the worst health is shown, and WAITING only next to RUNNING", () => {
   expect(worstHealth("RUNNING", [ready, waiting])).toBe(waiting);
   expect(worstHealth("RUNNING", [waiting, late, ready])).toBe(late);
   expect(worstHealth("STARTING", [ready, waiting])).toBeUndefined();
+});
+
+test("the agent's events are hidden unless it has crashed", () => {
+  const event = { ...historyEntry(1), kind: "event", who: "supvisors:supvisors" };
+  expect(isInternal({ ...event, cause: "automatic" })).toBe(true);
+  expect(isInternal({ ...event, cause: "crash" })).toBe(false);
+});
+
+test("an incident replaces its entries, and all other entries keep their rows", () => {
+  const [last, other, first] = [historyEntry(3), historyEntry(2), historyEntry(1)];
+  const texts = { id: "1", date_ms: 1, who: "", what: "", why: "", failure: true, names: [] };
+  const incidents = [
+    { ...texts, kind: "loss", entries: [first.key, last.key] },
+    { ...texts, kind: "other", entries: [other.key] },
+  ];
+  const rows = foldIncidents([last, other, first], incidents);
+  expect(rows.map((row) => row.details ?? row)).toEqual([other, [last, first]]);
 });

@@ -17,7 +17,7 @@ import {
   State,
   TONE_ICONS,
 } from "../components/text";
-import { clockAheadMs, clusterSummary } from "../state/cluster";
+import { clockAheadMs, clusterSummary, freshness } from "../state/cluster";
 import { type Entry, entryTest, type Filter, foldIncidents, isInternal } from "../state/entries";
 import { dateText, formatDuration, isOwn, pluralize } from "../state/format";
 import { type History, useHistory } from "../state/history";
@@ -57,7 +57,10 @@ interface Row {
 }
 
 function IncidentCells({ entry, isUnfolded }: Row) {
-  const { dateMs, who, what, why, tone = "rest", details = [] } = entry;
+  const { dateMs, who, why, tone = "rest", details = [] } = entry;
+  // "shop is down now" may no longer be true.
+  const isOutdated = freshness.value !== "live" && tone === "bad";
+  const what = isOutdated ? `${entry.what} (last known)` : entry.what;
   const kind = kindOf(who);
   const Icon = TONE_ICONS[tone];
   return (

@@ -162,6 +162,9 @@ def _downtime(incident: Incident, application: str) -> str:
 
 def _host_notes(incident: Incident, *, is_complete: bool) -> Iterator[str]:
     left = incident.stopped - {event.who for event in _moves(incident)}
+
+    # The sentence already names an application that is down, and its failover may be in progress.
+    left = {name for name in left if application_of(name) not in incident.down_now}
     if incident.kind is Kind.LOSS and is_complete and left:
         yield f"not moved: {list_text(left)}"
 

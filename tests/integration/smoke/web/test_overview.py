@@ -111,16 +111,17 @@ def read_the_first_screen(operator: Operator) -> None:
     operator.sees(f"{PROBLEMS} li li", "^shop:db moved to gamma")
     # What did not fail over, and why?
     for name in WEB_SERVERS:
-        operator.sees(f"{PROBLEMS} li li", f"^{name} .*because it has no failover rule")
+        operator.sees(f"{PROBLEMS} li li", f"{name}.*because it has no failover rule")
 
 
 def read_the_map(operator: Operator) -> None:
     operator.sees(chips("gamma"), "^shop:db running")
-    operator.sees(chips("beta"), "^shop:db moved to gamma")
+    operator.sees(".map-card.lost .chips p", "^1 process moved to gamma")
     assert "process:shop:db gamma" in operator.evaluate("flights")
     for name in WEB_SERVERS:
         operator.sees(chips("beta"), f"^{name} lost")
-        operator.sees(chips("Not running"), f"^{name} fatal")
+    for name in ("shop:db", *WEB_SERVERS):
+        assert sum(text.startswith(name) for text in operator.texts(".chip")) == 1
 
 
 def repair_with_buttons(operator: Operator, shop: Shop) -> None:
@@ -131,7 +132,7 @@ def repair_with_buttons(operator: Operator, shop: Shop) -> None:
         operator.presses("dialog button", f"Start {name}")
         wait_copies(shop.cluster, name, ["alpha"], "alpha", "gamma")
         operator.sees(chips("alpha"), f"^{name} running")
-        operator.sees(f"{PROBLEMS} li li", f"^{name} moved to alpha")
+        operator.sees(f"{PROBLEMS} li li", f"{name}.* moved to alpha")
     operator.presses(f"{PROBLEMS} button", "Mark beta as switched off")
     operator.presses("dialog input", "")
     operator.type("beta")

@@ -56,3 +56,8 @@ def test_its_job_does_not_run_on_a_standby_before_the_host_is_confirmed_to_be_of
     shop.ask_master("start_process", "shop:report")
     shop.run_for(5)
     assert shop.path("report") == []
+
+
+def test_the_view_has_the_ip_of_a_floating_address_that_runs_nowhere() -> None:
+    view = LostDuringPause().core.brief_view()
+    assert view.floating_addresses == {"shop:ip": "192.0.2.50", "store:ip": "192.0.2.50"}

@@ -139,6 +139,13 @@ function Buttons({ id, actions, ask }: { id: string; actions: Action[]; ask: Ask
   ) : null;
 }
 
+/** Returns the link to the log on the host where a process failed, which it may have left. */
+function linkToLog({ subject, processes }: ClusterProblem): string {
+  const name = subject.slice("process:".length);
+  const host = processes.find(({ namespec }) => namespec === name)?.address;
+  return linkTo("logs", { of: name, on: host });
+}
+
 interface ProblemProps {
   problem: ClusterProblem;
   /** The position among the conflicts, or -1 for any other problem. */
@@ -162,7 +169,7 @@ function Problem({ problem, conflictIndex, ask }: ProblemProps) {
       )}
       {EXPLAINED_BY_LOG.includes(code) && (
         <p>
-          <a href={linkTo("logs", { of: subject.slice("process:".length) })}>Open its log</a>
+          <a href={linkToLog(problem)}>Open its log</a>
         </p>
       )}
       {conflictIndex < 0 ? (
