@@ -295,9 +295,9 @@ def test_history_shows_incidents_on_a_member_and_through_its_http_server(
     hosts, caller = running
     assert run("restart", "shop", "-c", hosts.by_name["d1"].conf).returncode == 0
 
-    incident = "  an operator restarted shop"
+    incident = "an operator restarted shop"
     assert incident in run("history", "-c", hosts.by_name["far"].conf).stdout
-    assert incident in run("--server", caller.url, "history").stdout
+    assert incident in caller.get("cluster/incidents").body.decode()
 
 
 def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(

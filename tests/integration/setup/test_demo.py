@@ -33,7 +33,12 @@ class Demo:
     """A running demo with its own directory for temporary files."""
 
     def __init__(
-        self, directory: Path, *options: str, stdin: int = subprocess.DEVNULL, stdout: int | None = None, has_page: bool = False
+        self,
+        directory: Path,
+        *options: str,
+        stdin: int = subprocess.DEVNULL,
+        stdout: int | None = None,
+        has_page: bool = False,
     ) -> None:
         options += () if has_page else ("--no-page",)
         self.output = directory / "output"

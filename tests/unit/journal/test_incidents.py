@@ -261,3 +261,16 @@ def test_the_work_grows_linearly_with_the_entries(make: Callable[[int], list[Ent
         return sum(each.callcount for each in profile.getstats())
 
     assert calls(400) < 5 * calls(100)
+
+
+def test_an_operators_stop_has_the_downtime_until_the_next_start() -> None:
+    assert story(
+        intent(10, "shop:db", "stopped"),
+        event(10, "STOPPED", "beta", "operator"),
+        intent(99, "shop:db", "started"),
+        event(100, "RUNNING", "beta", "operator"),
+        outage(10, 100),
+    ) == [
+        "an operator stopped shop:db; shop was down for about 90 s",
+        "an operator started shop:db",
+    ]

@@ -155,7 +155,8 @@ export function lookOf(name: string, host?: string): Look {
 
 const isPaused = (application: string) =>
   clusterSummary.value.warning_details.some(
-    ({ code, subject }) => code === "application_paused" && subject === `application:${application}`,
+    ({ code, subject }) =>
+      code === "application_paused" && subject === `application:${application}`,
   );
 
 /** Returns where the processes of a lost host went, or what an idle host is ready to take over. */

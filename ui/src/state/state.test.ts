@@ -1,6 +1,14 @@
 // Tests of the logic that needs no browser. The browser tests are in tests/integration/ui/.
 import { expect, test } from "vitest";
-import { type Entry, entryOfGap, entryOfHistory, entryTest, foldIncidents, isInternal, readNewest } from "./entries";
+import {
+  type Entry,
+  entryOfGap,
+  entryOfHistory,
+  entryTest,
+  foldIncidents,
+  isInternal,
+  readNewest,
+} from "./entries";
 import { dateText, worstHealth } from "./format";
 
 const historyEntry = (date_ms: number, why = "") =>

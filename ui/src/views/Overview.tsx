@@ -4,7 +4,6 @@ import { builtInReason } from "../actions/catalogue";
 import { HealthBadge } from "../components/HealthBadge";
 import { Clock } from "../components/text";
 import { clusterSummary, freshness, hosts } from "../state/cluster";
-import { deploymentsText } from "../state/deployments";
 import { formatNumber } from "../state/format";
 import { useHistory } from "../state/history";
 import { linkTo } from "../state/route";
@@ -79,11 +78,9 @@ function RecentEvents() {
 }
 
 export function Overview() {
-  const updates = deploymentsText();
   return (
     <div class="overview">
       <Health />
-      {updates && <p class="box phone-updates">{updates}</p>}
       <Problems />
       <ClusterMap />
       <RecentEvents />

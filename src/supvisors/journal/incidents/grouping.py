@@ -105,7 +105,7 @@ class Grouping:
         self._commands = defaultdict[tuple[str, str], list[Incident]](list)
         #: By application, when an incident ended one of its processes.
         self._stops = defaultdict[str, list[_Moment]](list)
-        #: By process and host, the failure of that host after which it has not run again.
+        #: By process and host, the host failure or command after which it has not run again.
         self._awaited: dict[tuple[str, str], Incident] = {}
         #: By process and host, the latest event.
         self._last_events: dict[tuple[str, str], Entry] = {}
@@ -310,6 +310,8 @@ class Grouping:
         is_host_failure = incident.kind in (Kind.LOSS, Kind.SHUTDOWN, Kind.SELF_FENCE)
         if is_host_failure and not entry.is_own:
             self._awaited[entry.who, host] = incident
+        elif incident.kind is Kind.COMMAND:
+            self._awaited.setdefault((entry.who, host), incident)
         return incident
 
     def _note_stop(self, incident: Incident, entry: Entry) -> None:
@@ -328,6 +330,9 @@ class Grouping:
             cause = awaited
         elif awaited and event.address and event.date_ms > awaited.ended_ms:
             # It has survived a partition without an event, and now moves for another reason.
+            awaited = None
+        elif awaited and event.address and awaited.kind is Kind.COMMAND:
+            # An operator has stopped it, and a later command starts it on another host.
             awaited = None
 
         if event.state == "RUNNING":

@@ -113,7 +113,7 @@ def _history_text(entry: Entry, local_host: str) -> _Text | None:
 
     # Its beginning is unknown if this host had no master then.
     if entry.code == "outage_ended":
-        return _Text(entry.who, "is no longer down")
+        return None if entry.is_own else _Text(entry.who, "is no longer down")
 
     if entry.code in _ROUTINE_CODES:
         return None

@@ -10,6 +10,7 @@ import type { ClusterProblem } from "../../api/types";
 import { HeldList } from "../../components/held";
 import { Age, Name, Sentence } from "../../components/text";
 import { clusterSummary, freshness, processes } from "../../state/cluster";
+import { deploymentsText } from "../../state/deployments";
 import { formatNumber, pluralize } from "../../state/format";
 import { useQuery } from "../../state/query";
 import { linkTo } from "../../state/route";
@@ -219,6 +220,7 @@ export function Problems() {
   const [asked, ask] = useState<Parameters<Ask>[0] | null>(null);
   const all = clusterSummary.value.problems;
   const conflicts = all.filter(({ cause }) => cause === "conflict");
+  const updates = deploymentsText();
   const items = new Map(
     all.map((each) => [
       each.id,
@@ -227,6 +229,7 @@ export function Problems() {
   );
   return (
     <section class="box problems-box">
+      {updates && <p class="phone-updates">{updates}</p>}
       <div class="box-head">
         <h2>Problems {all.length > 0 && <span class="count">{all.length}</span>}</h2>
       </div>
