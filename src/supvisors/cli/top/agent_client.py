@@ -37,7 +37,7 @@ _EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[], warning_details=[],
     cluster_health="Down", application_health={}, problems=[], managed=[], copies={},
-    application_copies={}, jobs=[],
+    application_copies={}, jobs=[], floating_addresses={},
 )  # fmt: skip
 
 
