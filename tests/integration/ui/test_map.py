@@ -41,6 +41,7 @@ def test_map_shows_a_crash_loop_an_ip_address_a_failed_job_and_a_standby(
     failure = {"code": "job_failed", "subject": "process:shop:report"}
     agent.report(
         warning_details=[{"id": "1", "code": "crash_loop", "subject": "process:shop:worker"}],
+        cluster_health="Degraded",
         floating_addresses={"shop:floating_address": "192.0.2.50"},
         jobs=(job | {"ended_ms": now_ms, "next_ms": now_ms + 60_000},),
         standbys={"shop": {"ready": ["host1"]}},
