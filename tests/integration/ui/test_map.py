@@ -92,3 +92,16 @@ def test_a_failover_shows_each_process_once_and_its_reason_once(
 
     place(agent, "db", "alpha")
     expect(chips).to_have_text(["shop:db running", "shop:web waits to move"])
+
+
+def test_a_lost_process_stays_on_its_host_before_the_problem_is_reported(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    place(agent, "db", "host1")
+    tab = Tab(context, agent.caller, "overview")
+    card = tab.main.get_by_role("group", name="host1")
+    expect(card).to_contain_text("shop:db running")
+
+    tick(agent, [1], AddressState.SILENT)
+    agent.publish(Publish(ProcessStatus("shop", "db", ProcessState.FATAL, True, 1, ())))
+    expect(card).to_contain_text("shop:db lost")

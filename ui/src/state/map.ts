@@ -108,6 +108,16 @@ function lookOfIdleJob({ result, failed, ended_ms, next_ms }: Job): Look {
   return { tone: failed ? "bad" : "rest", note: `${last} · ${next}`, isWide: true };
 }
 
+/** By process, the host on whose card it last ran. */
+const lastHosts = new Map<string, string>();
+
+/** Returns the host with which a process was lost. Its status arrives before the host's problem. */
+function lostWith(name: string): string | undefined {
+  const host = lastHosts.get(name);
+  const isFatal = processes.peek(name)?.body.statename === "FATAL";
+  return host && isFatal && unreachable.value.has(host) ? host : undefined;
+}
+
 /** Returns the look of a process on the card of a host where it no longer runs. */
 function lookOfAbsent(name: string, { addresses }: ProcessBody, host: string): Look {
   const lost = losses.value.get(host)?.get(name);
@@ -115,6 +125,7 @@ function lookOfAbsent(name: string, { addresses }: ProcessBody, host: string): L
     return { tone: "rest", note: `moved to ${addresses[0]}`, isGone: true };
   if (lost && !lost.has_moved)
     return { tone: "bad", note: lost.is_moving ? "waits to move" : "lost", isGone: true };
+  if (lostWith(name) === host) return { tone: "bad", note: "lost", isGone: true };
   return { tone: "rest", note: "no longer here", isGone: true };
 }
 
@@ -205,12 +216,15 @@ export const byHost = computed(() => {
     const body = processes.peek(name)?.body;
     if (!body) continue;
     for (const host of body.addresses) {
+      lastHosts.set(name, host);
       const { tone } = lookOfBody(name, body, host);
       if (!isBuiltIn || tone === "bad") add(groups, host, name, tone);
     }
     if (body.addresses.length || onLostHosts.has(name)) continue;
     const { tone } = lookOfBody(name, body);
+    const lostHost = lostWith(name);
     if (jobs.value.has(name)) scheduled[tone].push(name);
+    else if (lostHost && !isBuiltIn) add(groups, lostHost, name, "bad");
     else if (tone === "bad") down.bad.push(name);
     else if (!isBuiltIn) stopped[tone].push(name);
   }
