@@ -113,6 +113,7 @@ def record(desktop: BrowserContext, phone: BrowserContext, shop: Shop) -> None:
     animation.hold(2000)
     shop.gate.touch()  # a slow machine would otherwise miss that the web server waits
     shop.cluster.kill_host("beta")
+    expect(tab.main).to_contain_text("beta is down")  # gamma notices it later than the master
     gamma = tab.main.get_by_role("group", name="gamma")
     animation.record_until(gamma.get_by_role("link", name="shop:database"))
     animation.hold(2000)

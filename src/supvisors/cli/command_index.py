@@ -55,7 +55,7 @@ INDEX: Final = {
         "why": ("commands.why",
             "Explain why an application or a program is in its current state.", True),
         "history": ("commands.history",
-            "Show past incidents: host failures, crashes, updates and commands.", False),
+            "Show past host failures, crashes, updates and commands.", False),
         "what-if": ("commands.what_if",
             "Preview the effect of a command or of a host failure.", False),
         "conciliate": ("commands.conflicts",

@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import BrowserContext, expect
 
 from supvisors.core.protocol.outputs import Publish
-from supvisors.domain.model import AddressState, ProcessState, ProcessStatus
+from supvisors.domain.model import AddressState, ProcessFacts, ProcessState, ProcessStatus
 from tests.support.ui.browser import Tab
 from tests.support.ui.large import problem, tick
 from tests.support.web.synthetic import SyntheticAgent, synthetic
@@ -102,6 +102,6 @@ def test_a_lost_process_stays_on_its_host_before_the_problem_is_reported(
     card = tab.main.get_by_role("group", name="host1")
     expect(card).to_contain_text("shop:db running")
 
-    tick(agent, [1], AddressState.SILENT)
-    agent.publish(Publish(ProcessStatus("shop", "db", ProcessState.FATAL, True, 1, ())))
+    lost = ProcessStatus("shop", "db", ProcessState.FATAL, True, 1, ())
+    agent.publish(Publish(lost, facts=ProcessFacts(cause="host_lost")))
     expect(card).to_contain_text("shop:db lost")

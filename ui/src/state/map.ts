@@ -2,7 +2,7 @@
 import { computed } from "@preact/signals";
 import { serverNowMs } from "../api/socket";
 import type { ClusterProblem, Job, ProcessBody } from "../api/types";
-import { clusterSummary, health, processes, revision } from "./cluster";
+import { clusterSummary, health, hosts, processes, revision } from "./cluster";
 import {
   byName,
   dateText,
@@ -113,9 +113,9 @@ const lastHosts = new Map<string, string>();
 
 /** Returns the host with which a process was lost. Its status arrives before the host's problem. */
 function lostWith(name: string): string | undefined {
-  const host = lastHosts.get(name);
-  const isFatal = processes.peek(name)?.body.statename === "FATAL";
-  return host && isFatal && unreachable.value.has(host) ? host : undefined;
+  const status = processes.peek(name);
+  const isLost = status?.body.statename === "FATAL" && status.facts?.cause === "host_lost";
+  return isLost ? lastHosts.get(name) : undefined;
 }
 
 /** Returns the look of a process on the card of a host where it no longer runs. */
@@ -224,7 +224,7 @@ export const byHost = computed(() => {
     const { tone } = lookOfBody(name, body);
     const lostHost = lostWith(name);
     if (jobs.value.has(name)) scheduled[tone].push(name);
-    else if (lostHost && !isBuiltIn) add(groups, lostHost, name, "bad");
+    else if (lostHost && hosts.peek(lostHost) && !isBuiltIn) add(groups, lostHost, name, "bad");
     else if (tone === "bad") down.bad.push(name);
     else if (!isBuiltIn) stopped[tone].push(name);
   }

@@ -46,7 +46,7 @@ def history(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show past incidents: host failures, crashes, updates and commands.
+    """Show past host failures, crashes, updates and commands.
 
     Each line is one incident, oldest first: what happened, where the programs went, and how long
     they were down. A crash loop is one line with a count, at the time of its latest crash.

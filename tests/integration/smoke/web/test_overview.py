@@ -215,7 +215,7 @@ def test_main_flows_work_in_firefox(shop: Shop, tmp_path: Path) -> None:
         for view, row in (
             ("Hosts", "beta.*SILENT"),
             ("Applications", "shop.*RUNNING"),
-            ("Timeline", "shop:web_10.*RUNNING on alpha"),
+            ("Timeline", "an operator.* started shop:web_10"),
             ("Processes", "shop:db.*RUNNING.*gamma"),
         ):
             operator.presses("nav a", view)
