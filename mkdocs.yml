@@ -68,6 +68,7 @@ validation:
 nav:
   - Start:
       - Overview: README.md
+      - One host: docs/one-host.md
       - Tutorial: docs/tutorial.md
       - All pages: docs/index.md
   - How-to guides:
@@ -79,6 +80,7 @@ nav:
       - Run applications:
           - Put an application under failover: docs/failover.md
           - Add health checks: docs/health-checks.md
+          - Run scheduled jobs: docs/scheduled-jobs.md
           - Give a service one address: docs/service-address.md
           - Prevent a second copy: docs/self-fencing.md
           - Run PostgreSQL, nginx and others: docs/recipes.md
@@ -88,8 +90,8 @@ nav:
           - Watch in a terminal: docs/top.md
           - Reach the web UI from another machine: docs/http-server.md
           - Deploy and roll back: docs/deploy.md
-          - Change options and reboot hosts: docs/operations.md
-          - Pause for planned maintenance: docs/maintenance.md
+          - Monitor, change and upgrade: docs/operations.md
+          - Do planned maintenance: docs/maintenance.md
           - Back up and restore: docs/backups.md
           - Troubleshoot: docs/troubleshooting.md
       - Grow:
@@ -105,21 +107,28 @@ nav:
           - Use the C++ client: docs/cpp-client.md
           - Collect Prometheus metrics: docs/prometheus.md
           - Send notifications: docs/hooks.md
+          - Use Ansible and other tools: docs/other-tools.md
   - Concepts:
       - How Supvisors works: docs/concepts.md
-      - Starts, stops and failures: docs/applications.md
+      - When things fail: docs/applications.md
       - Security: SECURITY.md
       - Benchmarks: bench/README.md
   - Reference:
       - Commands: docs/commands.md
-      - Options: docs/options.md
-      - Rules: docs/rules.md
+      - Program and group options: docs/program-options.md
+      - Host and cluster options: docs/options.md
+      - Starts and failures in detail: docs/behaviour.md
+      - Health checks in detail: docs/check-reference.md
+      - Updates in detail: docs/update-reference.md
+      - Self-fencing and pauses in detail: docs/fencing-reference.md
       - Health status: docs/health-status.md
+      - States and the quorum: docs/states.md
       - Messages: docs/messages.md
       - Event protocol: wire/README.md
       - Python reference: docs/python-reference.md
       - HTTP API: docs/http-api.md
       - XML-RPC: docs/xml-rpc.md
+      - XML rules: docs/rules.md
       - Glossary: docs/glossary.md
       - Guarantees: docs/guarantees.md
       - Known issues: docs/known-issues.md

@@ -29,6 +29,7 @@ from supervisor.xmlrpc import (
 
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
+from supvisors.client.shell_command import shell_command
 from supvisors.client.methods import CommandMethods
 from supvisors.client.server_url import is_url
 from supvisors.text.expansion import expand
@@ -362,5 +363,6 @@ def unreachable(error: OSError, server: Server) -> CommandError:
     problem = f"cannot connect to supervisord at {server.url} ({why})"
     if not server.file:
         return CommandError(problem, "check the URL, and that supervisord is running there")
-    hint = f"start its service, or run 'supervisord -c {server.file}' if it has none"
+    start = shell_command("supervisord", "-c", server.file)
+    hint = f"start its service, or run '{start}' if it has none"
     return CommandError(problem, hint)

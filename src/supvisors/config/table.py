@@ -360,7 +360,7 @@ OPTIONS: Final = (
         "Number of directors needed for a master and its decisions.",
         default_text="a majority of the directors; 1 in NATS mode or a mesh with fewer than three",
         details=(
-            "After a [network partition](applications.md#when-the-network-fails), a side with "
+            "After a [network partition](behaviour.md#when-the-network-fails), a side with "
             "fewer directors than this number has no master. If `directors` is not set, every host "
             "is a director. The default does not count hosts that were shut down on purpose, as "
             "long as three voters remain."
@@ -388,7 +388,7 @@ OPTIONS: Final = (
         details=(
             "If it is not set, a copy that a failover has replaced is stopped when its host "
             "returns, and other duplicates wait for an operator. USER leaves every "
-            "[conflict](applications.md#conflicts) to an operator. SENICIDE keeps "
+            "[conflict](behaviour.md#conflicts) to an operator. SENICIDE keeps "
             "the newest copy and INFANTICIDE keeps the oldest. STOP stops all copies. RESTART "
             "stops all copies and starts one. RUNNING_FAILURE stops all copies and applies the "
             "process's `running_failure_strategy`."
@@ -534,7 +534,7 @@ OPTIONS: Final = (
         _LABELS,
         (),
         "Tags of this host, which rules refer to as @NAME.",
-        details="See [Choosing hosts](rules.md#choosing-hosts). A leading `@` is dropped.",
+        details="See [Choosing hosts](program-options.md#lists-of-hosts). A leading `@` is dropped.",
     ),
     Option(
         "require_keys",

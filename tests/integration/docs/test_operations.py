@@ -1,4 +1,4 @@
-"""The commands in docs/operations.md exist, its runbook is complete, and its procedures work."""
+"""The commands in the operating guides exist, their procedures work, and all states are listed."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.support.live.nats_setup import nats_options, servers
 from tests.support.live.netkeys import make_keys
 from tests.support.tree import ROOT
 
-TEXT = (ROOT / "docs" / "operations.md").read_text()
+TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("operations.md", "other-tools.md"))
 RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
   <program pattern="_"><addresses>alpha</addresses><start_sequence>1</start_sequence></program>
 </application></root>"""
@@ -60,8 +60,8 @@ def test_documented_supervisorctl_commands_exist() -> None:
         assert hasattr(DefaultControllerPlugin, f"do_{word}")
 
 
-def test_runbook_has_a_row_for_every_state() -> None:
-    rows = re.findall(r"^\| ([A-Z_]+) \|", TEXT.partition("## Runbook")[2], re.M)
+def test_reference_has_a_row_for_every_state() -> None:
+    rows = re.findall(r"^\| ([A-Z_]+) \|", (ROOT / "docs/states.md").read_text(), re.M)
     assert rows == [state.name for state in (*SupvisorsState, *AddressState)]
 
 

@@ -20,13 +20,13 @@ import pytest
 
 from supvisors.rules import parse_rules
 from tests.support.cli.harness import run
-from tests.support.docs.pages import BLOCK, HTTP_PAGES
+from tests.support.docs.pages import BLOCK, HTTP_PAGES, SHOP_PAGES
 from tests.support.live.harness import LiveHost, serving, wait_for
 from tests.support.tree import ROOT
 
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-#: These install Debian packages, and have their own tests in a private Debian root.
-DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md", "recipes.md", "deploy.md")
+#: These need Debian packages, and have their own tests in a private Debian root.
+DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md", "recipes.md", "deploy.md", "one-host.md", "scheduled-jobs.md")
 PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
 #: The commands that a shell block may begin with. CI runs the `make` targets separately.
 COMMANDS = ("supvisors", "supervisorctl")
@@ -51,10 +51,11 @@ def blocks(language: str) -> list[tuple[str, str]]:
 
 
 def shell_lines() -> list[tuple[str, str]]:
-    """Return page name and line of every command that the pages show."""
+    """Return page name and line of every command that needs only one supervisord."""
     return [
         (page, line)
         for page, text in blocks("sh")
+        if page not in SHOP_PAGES
         for line in text.splitlines()
         if line and not line.startswith(("#", "make ", "git ", "cd ", "pip "))
     ]
@@ -73,6 +74,15 @@ def test_every_code_block_has_a_tested_language() -> None:
     kinds = {match.group(1) for page in PAGES for match in BLOCK.finditer(page.read_text())}
     assert kinds <= LANGUAGES
     assert {"sh", "python", "ini"} <= kinds
+
+
+@pytest.mark.parametrize("page", ALL_PAGES, ids=lambda page: page.name)
+def test_commands_name_no_configuration_file_that_debian_lacks(page: Path) -> None:
+    assert "-c supervisord.conf" not in page.read_text()
+
+
+def test_only_the_xml_reference_shows_xml_rules() -> None:
+    assert {page for page, _ in blocks("xml")} == {"rules.md"}
 
 
 @pytest.mark.parametrize(("page", "line"), shell_lines())

@@ -21,6 +21,7 @@ from supvisors.cli.demo import shop
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.starter_rules import starter_rules
 from supvisors.domain.model import CheckKind
+from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS, RULE_OPTIONS
 from supvisors.rules import ClusterRules, parse_rules
 from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.document import Element
@@ -242,6 +243,52 @@ def kill(hosts: LiveCluster, name: str, expected: set[str]) -> dict[str, list[st
     others = hosts.others(name)
     hosts.wait_address(name, "SILENT", *others)
     return settle(hosts, others, expected)
+
+
+#: The name, sections, default and example of each option in the reference.
+OPTIONS = re.findall(
+    r"^### `(\w+)`$.*?^- Section: (.*?)\n- Default: (.*?)\n- Example: `(.*?)`$",
+    (ROOT / "docs/program-options.md").read_text(),
+    re.M | re.S,
+)
+
+
+def _rules_with(option: str, section: str, failover: str = "spread") -> tuple[Any, Any]:
+    """Return the rules of a group and of its program, after adding an option to one of them."""
+    lines = {
+        "group": f"[group:shop]\nprograms = web\nfailover = {failover}\n",
+        "program": "[program:web]\ncommand = true\n",
+    }
+    lines[section] += f"{option}\n"
+    rules, _ = parse_rules(_rules_of_options("".join(lines.values())).encode(), "rules", HOSTS)
+    return rules.application("shop"), rules.process("shop", "web")
+
+
+def test_reference_lists_every_option_with_its_sections() -> None:
+    # These are synonyms, and the option that names a model in an XML file.
+    without_heading = {"distributed", "identifiers", "loading", "reference"}
+    assert {name for name, *_ in OPTIONS} == RULE_OPTIONS - without_heading
+    for name, sections, _, _ in OPTIONS:
+        assert ("group" in sections) == (name in GROUP_OPTIONS), name
+        assert ("program" in sections) == (name in PROGRAM_OPTIONS), name
+
+
+@pytest.mark.parametrize(("name", "sections", "default", "example"), OPTIONS, ids=[name for name, *_ in OPTIONS])
+def test_documented_example_changes_the_rules_and_the_default_does_not(
+    name: str, sections: str, default: str, example: str
+) -> None:
+    section = sections.split()[-1]
+    failover = "together" if name == "floating_address" else "spread"
+    plain = _rules_with("", section, failover)
+
+    assert _rules_with(example, section, failover) != plain
+    if value := re.match(r"`(.+?)`", default):
+        assert _rules_with(f"{name} = {value[1]}", section, failover) == plain
+
+
+def test_index_selector_is_a_comment_after_a_space() -> None:
+    assert "#" in _rules_with("addresses = @gpu,#", "program")[1].addresses
+    assert "#" not in _rules_with("addresses = @gpu, #", "program")[1].addresses
 
 
 def test_the_examples_include_the_readme_the_documentation_and_the_example_file() -> None:

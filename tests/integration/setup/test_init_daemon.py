@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import json
 import os
+import re
 import signal
 import socket
 import ssl
@@ -51,6 +52,33 @@ def assert_signs_in(connection: http.client.HTTPConnection, link: str) -> None:
         ticket = json.dumps({"ticket": link.strip().partition("#t=")[2]})
         connection.request("POST", "/api/v1/session", ticket, headers)
         assert "token" in json.load(connection.getresponse())
+
+
+def test_suggested_commands_work_if_the_installation_is_not_on_the_path(tmp_path: Path) -> None:
+    conf = tmp_path / "supervisord.conf"
+    path = str(tmp_path / "empty")
+
+    def paste(command: str) -> int:
+        return subprocess.call(["/bin/sh", "-c", command], env={"PATH": path}, timeout=TIMEOUT_S)
+
+    output = succeeded(init(conf, "--web", "off", *place(), PATH=path))
+    (start,) = re.findall(r"or with '(.*)'", output)
+    (invite,) = re.findall(r"(.*) \| ssh HOST", output)
+    assert f"'{start}'" in run("status", "-c", conf, PATH=path).stderr
+
+    assert paste(start) == 0
+    pidfile = tmp_path / "supervisord.pid"
+    pid = int(wait_for(lambda: pidfile.exists() and pidfile.read_text()))
+    try:
+        wait_for(lambda: paste(invite) == 0)
+
+        output = succeeded(init(conf, "--web", "loopback", PATH=path))
+        update, sign_in = re.findall(r"run '(.*)'", output)
+        assert paste(update) == 0
+        wait_for(lambda: paste(sign_in) == 0)
+    finally:
+        os.kill(pid, signal.SIGTERM)
+        wait_for(lambda: not pidfile.exists())
 
 
 def test_commands_use_the_daemons_variables_and_directory_and_the_web_ui_works(

@@ -24,7 +24,7 @@ _UPDATES: Final = {Ending.UPDATED, Ending.UNFINISHED_UPDATE}
 _LOCAL_ACTIONS: Final = {Ending.STOPPED_BY_SUPERVISORCTL, *_UPDATES}
 _COMMANDS: Final = (Kind.PROGRAM_COMMAND, Kind.APPLICATION_COMMAND)
 #: A failure this soon after an operator's action is retried in place, until the service has worked
-#: for as long; see "Failures that an operator caused" in docs/applications.md.
+#: for as long; see "Failures that an operator caused" in docs/behaviour.md.
 DISTURBED_S: Final = 60.0
 
 

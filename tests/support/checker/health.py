@@ -21,7 +21,7 @@ from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
 from tests.support.checker.slots import HistoryView, Slot, ready_s
 
-#: A host restarts an unhealthy process this many times within the window (docs/health-checks.md).
+#: A host restarts an unhealthy process this many times within the window (docs/check-reference.md).
 HEALTH_RESTARTS_MAX: Final = 5
 HEALTH_RESTART_WINDOW_S: Final = 600.0
 #: A host measures that window with its own clock, which can be fast by this fraction.

@@ -169,7 +169,7 @@ class Command:
         strategy: the argument of CONCILIATE.
         starting: the starting strategy that a start or restart names, if any.
         had_master: the agent that accepted it showed a master. Without one, the stop of an
-            application does not follow the stop sequence (docs/applications.md).
+            application does not follow the stop sequence (docs/behaviour.md).
     """
 
     action: Action

@@ -113,7 +113,7 @@ def _had_to_precede(cluster: HistoryView, slot: Slot, first: Run, run: Run) -> b
     at_s = run.start_s
     moments_s = [at_s + step * cluster.deadlines.message_s for step in (-1, 0, 1)]
 
-    # With `failover`, nothing waits for an optional service that is stopping (docs/failover.md).
+    # With `failover`, nothing waits for an optional service that is stopping (docs/behaviour.md).
     rule = slot.rule
     is_optional_service = rule.has_failover and not (rule.required or rule.wait_exit)
     if is_optional_service and first.start_s < at_s and first.stopping_s <= at_s:

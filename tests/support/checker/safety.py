@@ -12,7 +12,7 @@ from tests.support.checker.history import NEVER, Action, Command, Ending, Origin
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot, back_off_s
 
-#: A run that lasts this long resets the back-off (docs/applications.md).
+#: A run that lasts this long resets the back-off (docs/behaviour.md).
 UPTIME_RESET_S: Final = 600.0
 #: The master measures a pause on its own clock, which may run fast.
 PAUSE_TOLERANCE: Final = 0.95

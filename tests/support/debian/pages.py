@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import re
 import tarfile
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -20,6 +21,9 @@ _STEP = re.compile(
 _HEADING = re.compile(r"^```.*?^```$|^(#+) ([^\n]+)$", re.M | re.S)
 _DOWNLOAD = re.compile(r"^(.*\bpip (?:install|wheel) .*\n|make .*\n)", re.M)
 _OPERATOR = re.compile(r"\|\||&&|[|;]")
+#: A block with one command that changes nothing.
+_QUERY = re.compile(r"supvisors (status|why|history|tail|what-if|events --since)\b.*\n")
+_QUERY_TIMEOUT_S = 90
 _NUMBER = re.compile(r"\d+(\.\d+)*")
 
 
@@ -77,6 +81,27 @@ def run_page(host: Host, markdown: str, *, user: str = "root", directory: str = 
         )
         missing = missing_lines(step.shown_output, output)
         assert not missing, f"{step.script}did not print {missing}, but:\n{output}"
+
+
+def follow_guide(host: Host, markdown: str, *, user: str = "root") -> None:
+    """Like `run_page`, but repeat each query until the cluster has reached the state shown."""
+    found = steps(markdown)
+    assert found, "the text has no shell block"
+    for step in found:
+        _follow_step(host, step, user)
+
+
+def _follow_step(host: Host, step: Step, user: str) -> None:
+    deadline_s = time.monotonic() + _QUERY_TIMEOUT_S
+    while True:
+        status, output = host.attempt(step.script, user=user)
+        missing = missing_lines(step.shown_output, output)
+        if status == 0 and not missing:
+            return
+
+        may_repeat = _QUERY.fullmatch(step.script) and time.monotonic() < deadline_s
+        assert may_repeat, f"{step.script}exited with {status}, and lacks {missing}:\n{output}"
+        time.sleep(1)
 
 
 def copy_checkout(host: Host) -> None:

@@ -16,7 +16,7 @@ def with_addresses(workload: Workload, plan: Plan, seed: int) -> Workload:
     if seed < FIRST_FULL_SEED or rng.random() < 0.4:
         return workload
     hosts = tuple(plan.lists)
-    # If the address lists differ in order, docs/rules.md requires a selector to name its hosts.
+    # If the address lists differ in order, a selector must name hosts (docs/program-options.md).
     has_one_order = plan.topology is not Topology.MESH or set(plan.lists.values()) == {hosts}
     every = () if has_one_order else hosts
     # Only one host has `solo`. If a selector applied to a label of several hosts, its result would

@@ -33,6 +33,7 @@ from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.question import YesOption
 from supvisors.client.errors import CommandError
+from supvisors.client.shell_command import shell_command
 from supvisors.config import AddressEntry, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.daemon.host_facts import host_facts, reachable_address
@@ -144,10 +145,12 @@ def _print_advice(
 ) -> None:
     """Print what to do next. Most of the advice would be wrong for a host that already works."""
     if step and not is_new:
-        print(f"Next, {activate.UPDATE_OWN_PROGRAMS}. Your programs keep running.")
-    activate.announce_web(setup.planned, setup.conf_option, wait=reload)
+        print(f"Next, {activate.update_step(setup.file)}. Your programs keep running.")
     if is_new:
         _print_next_steps(setup, target, step, example=example)
+
+    # This comes last, because signing in works only after supervisord has loaded the changes.
+    activate.announce_web(setup.planned, setup.conf_option, wait=reload)
 
 
 def _plan(
@@ -339,6 +342,7 @@ def _interruptible() -> Iterator[None]:
 
 def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example: bool) -> None:
     settings = target.settings
+    update = f"{shell_command('supvisors')} cluster update{setup.conf_option}"
     print()
     files = find_files(settings)
     rules = examine_rules(files[0], None, *files[1:]).rules if files else None
@@ -350,17 +354,17 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
         print(f"Supvisors does not start, stop or move your existing programs ({names}).")
         print("If several hosts start the same program, each keeps running its own copy.")
         print("To run one copy with failover, add 'failover = together' to its group or program")
-        print("on every host, and run 'supvisors cluster update'.")
+        print(f"on every host, and run '{update}'.")
     if example:
         how = "its marked lines from " if setup.example_file == setup.file else ""
         print(f"To remove the example later, delete {how}{setup.example_file}")
-        print("on every host, and run 'supvisors cluster update'.")
+        print(f"on every host, and run '{update}'.")
     if not leaves_loopback(settings.local):
         print(f"Other machines cannot reach {settings.local.host}, the address of this host.")
         print(
             f"Before hosts on other machines can join, correct address_list in {setup.block_file}."
         )
-    invite = f"supvisors cluster invite{setup.conf_option}"
+    invite = f"{shell_command('supvisors')} cluster invite{setup.conf_option}"
     if step:
         print(f"Next, {step}")
     print(f"{'Then' if step else 'Next'}, add each further host. With only two, a network failure")

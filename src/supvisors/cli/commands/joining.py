@@ -113,7 +113,7 @@ def _restart_step(before: ParsedConf, after: ParsedConf) -> str:
     """Return how to apply a change of `[supvisors]` without restarting the user's programs."""
     had_web, has_web = ("http_port" in each.collected.options for each in (before, after))
     if had_web != has_web:  # the agent's section changes too
-        return activate.UPDATE_OWN_PROGRAMS
+        return activate.update_step(after.file)
     return (
         f"{_RESTART_AGENT}, then 'supervisorctl update supvisors_http'"
         if has_web

@@ -21,12 +21,12 @@ from supvisors.cli.remote.own_agent import AGENT
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
+from supvisors.client.shell_command import shell_command
 from supvisors.client.supervisord import AgentClient, Server
 
 #: A reload waits for every program to stop, and the agent then waits for the other hosts.
 READY_TIMEOUT_S: Final = 120.0
 WEB_TIMEOUT_S: Final = 30.0
-UPDATE_OWN_PROGRAMS: Final = "run 'supervisorctl update supvisors supvisors_http'"
 POLL_PERIOD_S: Final = 0.2
 RELOAD_WARNING: Final = (
     "A reload stops all programs of this supervisord, and then starts those with autostart = true."
@@ -49,10 +49,18 @@ def activation_step(file: str, pid: int) -> str:
         pid: the PID of the running supervisord, or 0 if it is not running.
     """
     if not pid:
-        return f"start supervisord, with its service or with 'supervisord -c {file}'."
+        start = shell_command("supervisord", "-c", file)
+        return f"start supervisord, with its service or with '{start}'."
     if not _is_reachable(server.find_server(file), pid):
         return f"reload supervisord with 'kill -HUP {pid}'. {RELOAD_WARNING}"
-    return f"run 'supervisorctl -c {file} reload'. {RELOAD_WARNING}"
+    reload = shell_command("supervisorctl", "-c", file, "reload")
+    return f"run '{reload}'. {RELOAD_WARNING}"
+
+
+def update_step(file: str) -> str:
+    """Return text that tells the user how to update only the agent and the HTTP server."""
+    update = shell_command("supervisorctl", "-c", file, "update", "supvisors", "supvisors_http")
+    return f"run '{update}'"
 
 
 def check_reload(planned: ParsedConf, pid: int) -> None:
@@ -110,7 +118,8 @@ def announce_web(planned: ParsedConf, conf_option: str, *, wait: bool) -> None:
                 break
             time.sleep(POLL_PERIOD_S)
     command = "ui" if has_socket else "tokens add NAME --role operate"
-    print(f"To sign in to the web UI on port {port}, run 'supvisors {command}{conf_option}'.")
+    sign_in = f"{shell_command('supvisors')} {command}{conf_option}"
+    print(f"To sign in to the web UI on port {port}, run '{sign_in}'.")
 
 
 def reload_and_wait(

@@ -355,7 +355,7 @@ def _witness_note(reading: ParsedConf, settings: Settings | None) -> Iterator[Co
             "directors" if settings.directors else "address_list",
             "only two hosts can become master, so a network failure or the loss of one host leaves "
             "no majority, and the guarantees do not apply",
-            "Add a third such host as a witness. It needs no programs; see docs/applications.md",
+            "Add a third such host as a witness. It needs no programs; see docs/behaviour.md",
         )
 
 
