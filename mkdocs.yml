@@ -121,6 +121,7 @@ nav:
       - Health checks in detail: docs/check-reference.md
       - Updates in detail: docs/update-reference.md
       - Self-fencing and pauses in detail: docs/fencing-reference.md
+      - Notifications in detail: docs/hook-reference.md
       - Health status: docs/health-status.md
       - States and the quorum: docs/states.md
       - Messages: docs/messages.md

@@ -9,7 +9,18 @@ import pytest
 
 from tests.support.tree import ROOT
 
-FIRST_PAGES: Final = ("README.md", "docs/tutorial.md", "docs/failover.md", "docs/deploy.md", "docs/one-host.md", "docs/applications.md", "docs/health-checks.md", "docs/scheduled-jobs.md", "docs/self-fencing.md", "docs/maintenance.md")
+FIRST_PAGES: Final = (
+    "README.md",
+    "docs/tutorial.md",
+    "docs/failover.md",
+    "docs/deploy.md",
+    "docs/one-host.md",
+    "docs/applications.md",
+    "docs/health-checks.md",
+    "docs/scheduled-jobs.md",
+    "docs/self-fencing.md",
+    "docs/maintenance.md",
+)
 #: Terms that only advanced setups need, and other words for a host.
 ADVANCED: Final = re.compile(
     r"\b(?:director|member|voter|tap|epoch|digest|node|peer)s?\b|--address", re.IGNORECASE

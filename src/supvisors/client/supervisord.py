@@ -29,9 +29,9 @@ from supervisor.xmlrpc import (
 
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
-from supvisors.client.shell_command import shell_command
 from supvisors.client.methods import CommandMethods
 from supvisors.client.server_url import is_url
+from supvisors.client.shell_command import shell_command
 from supvisors.text.expansion import expand
 from supvisors.text.plain_text import in_xml
 

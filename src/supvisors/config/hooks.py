@@ -288,7 +288,7 @@ HOOK_OPTIONS: Final = (
         "How often to retry a failed delivery.",
         details=(
             "The delays are 1, 2, 4 … seconds, up to 60, unless [the receiver asks for "
-            "more](hooks.md#delivery-guarantees)."
+            "more](hook-reference.md#delivery-guarantees)."
         ),
     ),
     Option(

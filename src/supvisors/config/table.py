@@ -534,7 +534,7 @@ OPTIONS: Final = (
         _LABELS,
         (),
         "Tags of this host, which rules refer to as @NAME.",
-        details="See [Choosing hosts](program-options.md#lists-of-hosts). A leading `@` is dropped.",
+        details="See [Host lists](program-options.md#lists-of-hosts). A leading `@` is dropped.",
     ),
     Option(
         "require_keys",

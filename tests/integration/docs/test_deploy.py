@@ -47,25 +47,26 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Hos
         yield hosts
 
 
+def expect(client: Host, curl: str, *expected: str) -> None:
+    def responses() -> set[str]:
+        return set(client.run(curl).splitlines())
+
+    wait_for(lambda: responses() == set(expected), lambda: f"{expected}, not {responses()}")
+
+
 def test_guide_deploys_and_rolls_back_code_and_definitions(hosts: Mapping[str, Host]) -> None:
     alpha, _, gamma = hosts.values()
-
-    def expect(curl: str, *expected: str) -> None:
-        def responses() -> set[str]:
-            return set(gamma.run(curl).splitlines())
-
-        wait_for(lambda: responses() == set(expected), lambda: f"{expected}, not {responses()}")
 
     def warnings() -> set[str]:
         return {each["code"] for each in status_of(gamma)["warning_details"]}
 
     redis = alpha.run("supervisorctl pid shop:redis")
     run_page(gamma, RELEASE)
-    expect(SHOP, "alpha 1")
+    expect(gamma, SHOP, "alpha 1")
 
     breakage, repair = FAILURE.split("until you restore them")
     run_page(gamma, breakage)
-    expect(SHOP, "alpha 1")
+    expect(gamma, SHOP, "alpha 1")
     wait_for(lambda: "update_failed" in warnings(), "a warning about the revert")
     run_page(gamma, repair)
 
@@ -74,7 +75,7 @@ def test_guide_deploys_and_rolls_back_code_and_definitions(hosts: Mapping[str, H
     web = alpha.run("supervisorctl pid shop:web")
     for step, response in zip(reloads, ("alpha 3", "alpha 1"), strict=True):
         gamma.run(step.script)
-        expect(SHOP, response)
+        expect(gamma, SHOP, response)
     assert alpha.run("supervisorctl pid shop:web") == web
     assert alpha.run("supervisorctl pid shop:redis") == redis
 
@@ -83,12 +84,12 @@ def test_guide_deploys_and_rolls_back_code_and_definitions(hosts: Mapping[str, H
         host.write(conf.split()[1], conf)
     add, update, restart = steps(REPLICAS)
     gamma.run(add.script)
-    expect(CATALOG, "alpha 1", "beta 1", "gamma 1")
+    expect(gamma, CATALOG, "alpha 1", "beta 1", "gamma 1")
     gamma.run(update.script)
-    expect(CATALOG, "alpha 3", "beta 3", "gamma 3")
+    expect(gamma, CATALOG, "alpha 3", "beta 3", "gamma 3")
 
     for host in hosts.values():
         host.run("sed -i 's/} 3/} 3.1/' /srv/shop/releases/3/catalog.py")
     gamma.run(restart.script)
-    expect(CATALOG, "alpha 3.1", "beta 3.1", "gamma 3.1")
+    expect(gamma, CATALOG, "alpha 3.1", "beta 3.1", "gamma 3.1")
     wait_for(lambda: not warnings(), lambda: f"the end of {warnings()}")

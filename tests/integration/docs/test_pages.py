@@ -26,7 +26,15 @@ from tests.support.tree import ROOT
 
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 #: These need Debian packages, and have their own tests in a private Debian root.
-DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md", "recipes.md", "deploy.md", "one-host.md", "scheduled-jobs.md")
+DEBIAN_PAGES = (
+    "README.md",
+    "tutorial.md",
+    "install.md",
+    "recipes.md",
+    "deploy.md",
+    "one-host.md",
+    "scheduled-jobs.md",
+)
 PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
 #: The commands that a shell block may begin with. CI runs the `make` targets separately.
 COMMANDS = ("supvisors", "supervisorctl")

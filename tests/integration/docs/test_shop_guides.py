@@ -38,7 +38,9 @@ class Reader:
 
     def expect_shop_on(self, name: str) -> None:
         self.gamma.wait_for(f"curl --silent --max-time 1 {SHOP_URL}health | grep {name}")
-        self.gamma.wait_for(f"ssh {name} supervisorctl status shop:web shop:worker | grep -c RUNNING | grep 2")
+        self.gamma.wait_for(
+            f"ssh {name} supervisorctl status shop:web shop:worker | grep -c RUNNING | grep 2"
+        )
 
     def move_back(self) -> None:
         self.gamma.wait_for("supvisors status --check")
@@ -124,6 +126,25 @@ def run_jobs(reader: Reader) -> None:
     reader.gamma.wait_for("tar -tf /var/tmp/shop-????-??-??.tgz shop/shop.py")
 
 
+def spread_workers(reader: Reader) -> None:
+    hosts = (reader.alpha, reader.beta, reader.gamma)
+
+    def counts() -> list[int]:
+        return [host.attempt("supervisorctl status mailer:")[1].count("RUNNING") for host in hosts]
+
+    conf = dict(BLOCK.findall(reader.remaining["Spread workers"]))["ini"]
+    for host in hosts:
+        host.write("/etc/supervisor/conf.d/mailer.conf", conf.replace("/srv/shop/mailer", "cat"))
+    reader.gamma.run(UPDATE)
+    assert counts() == [6, 0, 0]
+
+    reader.follow("Spread workers")
+    assert max(counts()) <= 3
+
+    reader.follow("Change the number of workers")
+    assert sum(counts()) == 3
+
+
 def test_shop_behaves_as_the_guides_show(tmp_path: Path) -> None:
     with shop_hosts(tmp_path) as hosts:
         reader = Reader(hosts)
@@ -133,5 +154,6 @@ def test_shop_behaves_as_the_guides_show(tmp_path: Path) -> None:
         split_network(reader)
         operate(reader)
         run_jobs(reader)
+        spread_workers(reader)
 
     assert list(reader.remaining) == []

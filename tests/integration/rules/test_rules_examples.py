@@ -273,7 +273,9 @@ def test_reference_lists_every_option_with_its_sections() -> None:
         assert ("program" in sections) == (name in PROGRAM_OPTIONS), name
 
 
-@pytest.mark.parametrize(("name", "sections", "default", "example"), OPTIONS, ids=[name for name, *_ in OPTIONS])
+@pytest.mark.parametrize(
+    ("name", "sections", "default", "example"), OPTIONS, ids=[name for name, *_ in OPTIONS]
+)
 def test_documented_example_changes_the_rules_and_the_default_does_not(
     name: str, sections: str, default: str, example: str
 ) -> None:

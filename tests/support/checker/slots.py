@@ -598,7 +598,7 @@ def _applies(command: Command, slot: Slot) -> bool:
 
 
 def allowed_hosts(program: str, rule: ProcessRule, configuration: Configuration) -> tuple[str, ...]:
-    """Follow docs/program-options.md, without the code that the master uses for the same purpose."""
+    """Follow docs/program-options.md, without the code that the master uses for this."""
     listed: list[str] = []
     for entry in [each for each in rule.addresses if each not in ("#", "@")] or ["*"]:
         for host in configuration.hosts:
