@@ -54,6 +54,8 @@ def _examples() -> Iterator[tuple[str, str]]:
     for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))):
         blocks = re.findall(r"^```xml\n(?!<dependency>)(.*?)^```$", page.read_text(), re.M | re.S)
         options = re.findall(r"^```ini\n(.*?)^```$", page.read_text(), re.M | re.S)
+        # Replicas never move. tests/integration/docs/test_deploy.py runs their example.
+        options = [text for text in options if "instances = each" not in text]
         blocks += [_rules_of_options(o) for o in options if "failover =" in o and "[program:" in o]
         yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
@@ -284,7 +286,10 @@ def test_documented_example_changes_the_rules_and_the_default_does_not(
     plain = _rules_with("", section, failover)
 
     assert _rules_with(example, section, failover) != plain
-    if value := re.match(r"`(.+?)`", default):
+    if name == "start_sequence":
+        # Writing this default has an effect of its own: it overrides `autostart = false`.
+        assert {f"`{rule.start_sequence}`" for rule in plain} == {default}
+    elif value := re.match(r"`(.+?)`", default):
         assert _rules_with(f"{name} = {value[1]}", section, failover) == plain
 
 

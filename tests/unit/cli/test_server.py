@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 import socketserver
+import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -135,6 +136,13 @@ def test_explains_a_server_name_that_does_not_resolve() -> None:
     assert "http://nowhere:9001 does not resolve" in text
 
 
+@pytest.fixture
+def supervisord_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without this, hints would name supervisord with its directory."""
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
+
+
+@pytest.mark.usefixtures("supervisord_on_path")
 def test_suggests_starting_supervisord_when_nothing_listens(tmp_path: Path) -> None:
     for url in (f"unix://{tmp_path}/no.sock", f"http://127.0.0.1:{free_port()}"):
         assert why(url).startswith(f"cannot connect to supervisord at {url} (")
@@ -226,6 +234,7 @@ def test_a_name_with_invalid_characters_is_rejected_before_connecting(name: str)
         ["cluster", "shutdown", "--yes"],
     ],
 )
+@pytest.mark.usefixtures("supervisord_on_path")
 def test_every_command_reports_a_missing_supervisord_in_one_line(
     command: list[str], tmp_path: Path
 ) -> None:
