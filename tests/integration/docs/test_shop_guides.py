@@ -61,15 +61,9 @@ def set_up(reader: Reader) -> None:
 
 
 def crash_programs(reader: Reader) -> None:
-    redis = reader.pid("redis")
     web = reader.pid("web")
     reader.follow("The worker crashes")
     assert reader.pid("web") == web
-
-    reader.follow("When the web server hangs")
-    reader.expect_shop_on("alpha")
-    assert reader.pid("web") != web
-    assert reader.pid("redis") == redis
 
     reader.follow("The web server crashes")
     reader.expect_shop_on("beta")
@@ -145,6 +139,15 @@ def spread_workers(reader: Reader) -> None:
     assert sum(counts()) == 3
 
 
+def freeze_web_server(reader: Reader) -> None:
+    redis = reader.pid("redis")
+    web = reader.pid("web")
+    reader.follow("When the web server hangs")
+    reader.expect_shop_on("alpha")
+    assert reader.pid("web") != web
+    assert reader.pid("redis") == redis
+
+
 def test_shop_behaves_as_the_guides_show(tmp_path: Path) -> None:
     with shop_hosts(tmp_path) as hosts:
         reader = Reader(hosts)
@@ -155,5 +158,6 @@ def test_shop_behaves_as_the_guides_show(tmp_path: Path) -> None:
         operate(reader)
         run_jobs(reader)
         spread_workers(reader)
+        freeze_web_server(reader)
 
     assert list(reader.remaining) == []
