@@ -175,3 +175,8 @@ def test_summary_counts_failed_seeds_by_property_and_exemptions_by_cluster_type(
 def test_command_line_prints_the_summary(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--world", "mesh", "--seeds", "1", "--jobs", "1"]) == 0
     assert Exemption.PARTITION in capsys.readouterr().out
+
+
+@pytest.mark.slow
+def test_new_director_declares_a_host_lost_that_was_silent_before_its_first_table() -> None:
+    assert run_seed("paused-nats", 4078).failures == {}

@@ -552,8 +552,12 @@ class Orchestrator:
         elif kind in ("deployment", "step"):
             self.deployments.follow_table(key)
             self.views.revision += 1
-        elif kind == "host" and self._hosts.has_other_stored_labels(key[2]):
-            self._coordinator.changed |= self._shared.addresses.set_of([key[2]])
+        elif kind == "host":
+            # A host may have become silent before a new director has received its first table.
+            host = self._shared.addresses.set_of([key[2]])
+            is_unknown = host.intersects(self._coordinator.losses.unknown)
+            if is_unknown or self._hosts.has_other_stored_labels(key[2]):
+                self._coordinator.changed |= host
 
     def _mark_address_rivals(self, namespec: str) -> None:
         """Evaluate the programs of other groups that wait for a program's floating address."""
