@@ -220,7 +220,7 @@ def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
             and cluster.timeline.calm_after(drain.acknowledged_s) < run.start_s
             and not cluster.is_manual(slot, run)
             and not is_kept_by_pause(cluster, slot, run)
-            and not slot.failed_hosts  # a program that fails everywhere else returns
+            and not slot.unusable_hosts  # a program that fails everywhere else returns
         ):
             detail = f"{run} was placed on a drained host, after {drain}"
             violation = Violation(Property.COMMANDS, "drain-ignored", run.start_s, detail)
@@ -237,4 +237,7 @@ def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
             ):
                 detail = f"{run} fits elsewhere, and was not moved after {drain}"
                 violation = cluster.overdue(Property.COMMANDS, "drain-unfinished", detail)
-                report.add(violation, drain.exemption)
+                seems_later = cluster.is_manual(slot, run) and cluster.timeline.may_seem_reversed(
+                    run.host, run.start_s, drain.issued_s
+                )
+                report.add(violation, Exemption.CLOCK_ORDER if seems_later else drain.exemption)

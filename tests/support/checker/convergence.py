@@ -95,6 +95,12 @@ def _check_is_rightly_down(
 
 def follows_unfinished_update(cluster: HistoryView, slot: Slot, last: Run) -> bool:
     """Return whether a run has ended for an interrupted update, which looks like a manual stop."""
+    # The group was removed on a disconnected host, which has died before it could report that.
+    if last.was_stopped_for_removal:
+        timeline = cluster.timeline
+        is_hidden = timeline.has_fault(last.host, last.end_s, last.end_s)
+        return is_hidden and not timeline.is_back(last.host, last.end_s)
+
     if last.ending is not Ending.STOPPED_BY_AGENT:
         return last.ending is Ending.UNFINISHED_UPDATE
 

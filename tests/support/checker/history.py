@@ -337,6 +337,8 @@ class Run:
     stopping_s: float = NEVER
     end_s: float = NEVER
     ending: Ending | None = None
+    #: `supervisorctl update` has stopped it, and has then removed its group.
+    was_stopped_for_removal: bool = False
     passed_s: float = NEVER
     late_s: float = NEVER
     lapses: list[Interval] = field(default_factory=list)
@@ -612,6 +614,7 @@ class SupervisordRecorder:
             self.ended(at_s, program, Ending.UPDATED)
             run = self._latest.get(program)
             if run and program in stopped and run.ending is Ending.UNFINISHED_UPDATE:
+                run.was_stopped_for_removal = True
                 run.ending = Ending.UPDATED
             installation = self._installed.pop(program)
             installation.end_s = at_s

@@ -100,6 +100,12 @@ class Slot:
         """The hosts that have failed to start it."""
         return {run.host for run in self.runs if run.ending is Ending.START_FAILED}
 
+    @property
+    def unusable_hosts(self) -> set[str]:
+        """The hosts that have failed to start it, or on which it crashed before it was ready."""
+        crashed = (run for run in self.runs if run.ending is Ending.CRASHED)
+        return self.failed_hosts | {run.host for run in crashed if self.started_s(run) == NEVER}
+
     def may_be_held(self, start_s: float, end_s: float | None = None) -> bool:
         """Return whether it may be disabled or above the count, at a time or within a period."""
         return any(each.possibly_set(start_s, end_s) for each in (self.disabled, self.surplus))
@@ -342,7 +348,7 @@ class HistoryView:
     def can_leave(self, slot: Slot, at_s: float) -> bool:
         """Return whether a drain can certainly move a slot, with its application if colocated."""
         if not self.is_colocated(slot):
-            return bool(self.fitting_hosts(slot, at_s, slot.failed_hosts))
+            return bool(self.fitting_hosts(slot, at_s, slot.unusable_hosts))
         return bool(self.new_homes(slot, at_s))
 
     def new_homes(self, slot: Slot, at_s: float) -> list[str]:
@@ -500,12 +506,24 @@ class HistoryView:
                 self._add_command(slot, command)
         for run in slot.runs:
             if run.origin is Origin.SUPERVISORCTL:
-                slot.stopped.clears.append(self._local_write(run, run.start_s, run.start_s))
+                slot.stopped.clears.append(self._local_start(slot, run))
             if run.ending is Ending.STOPPED_BY_SUPERVISORCTL:
                 write = self._local_write(run, run.stopping_s, run.end_s)
                 # Stopping one of two copies need not stop the other.
                 others = [o for o in slot.duplicates(run) if self._is_current(o, run.stopping_s)]
                 slot.stopped.sets.append(write.uncertain() if others else write)
+
+    def _local_start(self, slot: Slot, run: Run) -> Write:
+        write = self._local_write(run, run.start_s, run.start_s)
+        if slot.rule.single or not slot.stopped.sets:
+            return write
+
+        # A restart renews the stop of a replica that is stopped, with its own timestamp.
+        for command in slot.commands:
+            is_close = self.timeline.may_seem_reversed(run.host, command.issued_s, run.start_s)
+            if command.action in RESTART_ACTIONS and is_close:
+                return replace(write, exemption=Exemption.CLOCK_ORDER)
+        return write
 
     def _is_current(self, run: Run, at_s: float) -> bool:
         return self.timeline.calm_after(run.end_s) > at_s

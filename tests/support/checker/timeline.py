@@ -111,6 +111,11 @@ class Timeline:
         offsets_s = [offset_s for set_s, offset_s in self._history.clock_offsets if set_s <= at_s]
         return max(offsets_s, default=0.0) - min(offsets_s, default=0.0)
 
+    def may_seem_reversed(self, host: str, first_s: float, second_s: float) -> bool:
+        """Return whether clocks may reverse two commands, of which one was on an isolated host."""
+        is_close = 0.0 <= second_s - first_s <= self.clock_spread_s(second_s)
+        return is_close and self.has_fault(host, first_s, second_s)
+
     def _may_have_diverged(self, at_s: float) -> bool:
         """Return whether hosts that need no majority may have worked without each other."""
         faults = [

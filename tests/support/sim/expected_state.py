@@ -30,7 +30,7 @@ from supvisors.domain.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.domain.runs import Instruction
+from supvisors.domain.runs import Instruction, Phase
 from tests.support.checker.history import NEVER, Ending, History, Origin, Run, application_of
 from tests.support.checker.slots import allowed_hosts
 from tests.support.checker.timeline import Timeline
@@ -391,8 +391,14 @@ def lacks(name: str, rule: ProcessRule, taps: list[Tap]) -> list[Tap]:
         tap
         for tap, info in known
         if info.state not in PRESENT_STATES
-        and not (info.state is ProcessState.EXITED and info.expected)
+        and (info.state is not ProcessState.EXITED or not info.expected or _has_crashed(tap, name))
     ]
+
+
+def _has_crashed(tap: Tap, namespec: str) -> bool:
+    """Return whether a run has failed, as a disabled one does that `autorestart` cannot renew."""
+    run = tap.runs.run(namespec)
+    return run is not None and run.phase is Phase.CRASHED
 
 
 def _failing(status: ApplicationStatus, lacking: Mapping[str, bool]) -> ApplicationStatus:
