@@ -45,7 +45,10 @@ def start_programs(
     request = partial(_start_request, context, name, strategy, address, extra_args, here, wait)
     names = lookup.namespecs(context.view, name)
     if not address and (ordered := control.start_order(context, name)):
-        names = [each for each, rule in ordered.items() if not rule.wait_exit]
+        # The start of a running application does not repeat a one-shot program that has completed.
+        statuses = context.why_application(name).items()
+        done = {each for each, status in statuses if status and status.reason == Reason.COMPLETED}
+        names = [each for each, rule in ordered.items() if not rule.wait_exit and each not in done]
     names = [each for each in names if not context.rules.process(*each.split(":", 1)).schedule]
     held = ("disabled", "surplus")
     enabled = [n for n in names if lookup.desired_state(context.view, "process", n) not in held]
