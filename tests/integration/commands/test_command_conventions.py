@@ -139,7 +139,7 @@ def test_stop_waits_for_a_process_that_is_already_stopping(hosts: LiveCluster) -
 @pytest.mark.parametrize(
     ("line", "names"),
     [
-        ("why shop", ["shop:db", "shop:web"]),
+        ("why shop --verbose", ["shop:db", "shop:web"]),
         ("logs shop", ["shop:db", "shop:web"]),
         ("stats shop", ["shop:db", "shop:web"]),
         ("what-if restart ntp", ["ntp:ntp"]),

@@ -78,7 +78,7 @@ def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: LiveCluster) -> No
         assert all(before.get(name, pid) == pid for name, pid in after.items())
         wait_healthy(hosts, count)
     assert "scaled shop:worker to 2" in cli(hosts, "status")
-    assert "2 of 6" in cli(hosts, "why shop:8-queue")
+    assert "2 of 6" in cli(hosts, "why shop:8-queue --verbose")
     assert not hosts.by_name["beta"].rpc().supvisors.start_programs("shop")["changed"]
 
 

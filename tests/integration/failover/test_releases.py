@@ -258,7 +258,7 @@ def test_status_history_and_events_show_an_update_and_its_reversal(tmp_path: Pat
             shop.wait("start web v2 alpha")
             shop.wait_step("alpha", "testing")
         progress = "update 1 of shop is running: 0 of 3 hosts updated, alpha is waiting for shop"
-        assert_mentions(shop.run("status"), "Supvisors  Progressing", progress)
+        assert_mentions(shop.run("status"), "is in progress", progress)
 
         (tmp_path / "web.v2.alpha").touch()
         shop.wait_result("reverted")

@@ -137,7 +137,7 @@ def test_web_server_never_starts_before_redis_is_ready(shop: Shop, moment: str) 
     shop.wait_loading("beta")
     wait_for(
         lambda: (
-            "it requires store:redis"
+            "shop:web requires store:redis"
             in run("why", "shop:web", "-c", hosts.by_name["gamma"].conf).stdout
             or len(shop.web_records()) > 2
         ),

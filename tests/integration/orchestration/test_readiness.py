@@ -122,10 +122,10 @@ def test_operation_waits_for_readiness_across_agent_restart_and_master_change(
     with held(scenario, operation) as command:
         wait_output(scenario, "status", "RUNNING (waiting)")
         restart_agent_and_change_master(scenario)
-        wait_output(scenario, "status --plans", "waits for its check (readiness exec ready")
+        wait_output(scenario, "status --plans", "to become ready (readiness exec ready")
         if name == "start":
             wait_output(scenario, "why shop:db", "its check (readiness exec ready")
-            wait_output(scenario, "why shop:web", "it waits for shop:db")
+            wait_output(scenario, "why shop:web", "shop:web waits for shop:db")
         assert_second_process_waits(scenario, operation)
         assert command.poll() is None, command.communicate()
 
@@ -290,6 +290,6 @@ def test_autorestart_waits_for_requires_while_there_is_a_master(scenario: Scenar
     scenario.start_agents("alpha", "beta")
     scenario.wait_master()
     assert run(scenario, "start store").returncode == 0
-    wait_output(scenario, "why shop:worker", "it was stopped on gamma")
+    wait_output(scenario, "why shop:worker --verbose", "it was stopped on gamma")
     scenario.assert_never(lambda: list(map(scenario.starts, names)) != [3, 2], "no further start")
     assert scenario.running_on("shop:web") == ["gamma"]

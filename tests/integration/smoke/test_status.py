@@ -91,10 +91,10 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
     done = run("status", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     lines = [" ".join(line.split()) for line in done.stdout.splitlines()]
-    assert lines[0] == "Supvisors Healthy OPERATION master alpha"
+    assert lines[0] == "No problems."
     address = next(line for line in lines if line.startswith("alpha "))
     assert re.fullmatch(r"alpha RUNNING [\d.]+ s ago master", address)
-    assert "camera Healthy RUNNING 1" in lines
+    assert "camera Healthy 1" in lines
     assert lines[-1].startswith(f"camera:camera RUNNING 1 alpha {shared.info('camera')['pid']} 0:")
     for words in ("--all", "supvisors"):
         assert "supvisors:supvisors" in run("status", words, "-c", shared.conf).stdout
@@ -111,7 +111,7 @@ def test_availability_lists_our_own_programs_only_by_name(shared: LiveHost) -> N
 
 def test_status_without_a_config_option_finds_the_file_like_supervisorctl(shared: LiveHost) -> None:
     done = run("status", cwd=shared.directory)
-    assert done.stdout.startswith("Supvisors  Healthy  OPERATION  master alpha\n"), done.stderr
+    assert done.stdout.startswith("No problems.\n"), done.stderr
 
 
 @pytest.mark.parametrize(
@@ -244,7 +244,7 @@ def test_status_shows_a_warning_and_still_exits_with_zero(tmp_path: Path) -> Non
         hosts.wait_address("gamma", "SILENT", "alpha")
         done = run("status", "-c", conf)
         assert (done.returncode, done.stderr) == (0, "")
-        assert done.stdout.splitlines()[-1].startswith("warning: "), done.stdout
+        assert "\nwarning: " in done.stdout, done.stdout
         assert "quorum" in done.stdout
         warnings = json.loads(run("status", "--json", "-c", conf).stdout)["warnings"]
         assert any("quorum" in warning for warning in warnings)

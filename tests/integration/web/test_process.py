@@ -94,7 +94,7 @@ def test_status_reports_a_frozen_server_until_it_answers_again(fresh: Host) -> N
     os.kill(fresh.pid(), signal.SIGSTOP)
     try:
         wait_for(lambda: "HTTP server does not answer" in str(rpc.get_warnings()), every_s=0.5)
-        assert "Degraded" in run("status", "-c", fresh.supervisord.conf).stdout
+        assert "Degraded" in run("status", "--all", "-c", fresh.supervisord.conf).stdout
     finally:
         os.kill(fresh.pid(), signal.SIGCONT)
     wait_for(lambda: fresh.alice.get("status").json["cluster_health"] == "Healthy")

@@ -217,7 +217,7 @@ def test_an_upgrade_restarts_nothing_and_reports_the_old_plugin(host: Host, tmp_
 
     # A new agent starts beside the old plugin, and a restart brings both up to date.
     host.run("supervisorctl restart supvisors")
-    host.wait_for("supvisors status | grep OPERATION")
+    host.wait_for("supvisors status --all | grep OPERATION")
     assert pids(host) == before[0][:2]
     host.run("systemctl restart supervisor")
     host.wait_for("""supvisors cluster versions --json | grep '"restart": ""'""")

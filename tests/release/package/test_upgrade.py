@@ -94,7 +94,7 @@ def test_rolling_upgrade_and_downgrade_run_nothing_twice_and_keep_stops(tmp_path
         )
 
         for version in NEXT_VERSION, __version__:
-            (master,) = re.findall(r"OPERATION +master (\w+)", alpha.run("supvisors status"))
+            (master,) = re.findall(r"OPERATION +master (\w+)", alpha.run("supvisors status -a"))
             for name in sorted(hosts, key=master.__eq__):  # the master is last
                 change_version(hosts, hosts[name], version)
             alpha.wait_for("supvisors status --check")

@@ -180,11 +180,11 @@ def test_upgrade_keeps_stops_rules_and_keys_and_runs_nothing_twice(tmp_path: Pat
         assert process_tables(hosts).keys() == set(SERVICES)
         require_applied_rules(hosts)
 
-        (master,) = re.findall(r"OPERATION +master (\w+)", alpha.run("supvisors status"))
+        (master,) = re.findall(r"OPERATION +master (\w+)", alpha.run("supvisors status -a"))
         moves = 0
         for name in sorted(hosts, key=master.__eq__):  # the master is last
             moves += upgrade(hosts, hosts[name])
-            alpha.wait_for("supvisors status | grep -E 'Healthy +OPERATION'")
+            alpha.wait_for("supvisors status --all | grep -E 'Healthy +OPERATION'")
             hosts["gamma"].wait_for(READ_SUMMARY, timeout_s=30)
             require_applied_rules(hosts)
 

@@ -86,6 +86,7 @@ STATUS: Any = {
             "active": ["station:radio"],
             "waiting": ["station:log", "station:web"],
             "why": "an operator, request 3",
+            "waits": [],
         }
     ],
     "jobs": [],

@@ -30,7 +30,7 @@ def imported(*arguments: str) -> set[str]:
         ),
         (
             ["supvisors.cli", "status", "-c", "missing.conf"],
-            25,
+            28,
             [
                 "asyncio",
                 "zmq",

@@ -81,7 +81,7 @@ def test_status_works_on_a_full_disk(tmp_path: Path) -> None:
     with serving(Stub(get_status=marshallable(STATUS)), tmp_path) as conf:
         done = on_a_full_disk("status", "-c", conf)
     assert (done.returncode, done.stderr) == (0, "")
-    assert done.stdout.startswith("Supvisors  Down  OPERATION")
+    assert done.stdout.startswith("station is down.")
 
 
 def test_a_command_that_writes_files_reports_a_full_disk() -> None:

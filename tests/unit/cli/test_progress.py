@@ -83,17 +83,14 @@ def shown(stub: Stub, directory: Path, concerns: Any = lambda _plan: True, **con
 def test_progress_prints_one_line_per_change(tmp_path: Path) -> None:
     first = [plan("web:db", "web:app", "web:front")]
     text = shown(Slow(first, first, *[[plan("web:app", "web:front")]] * 3), tmp_path)
-    assert (
-        text.removesuffix(GENERAL)
-        == GENERAL + "starting web:db (2 waiting)\nstarting web:app (1 waiting)\n"
-    )
+    assert text.removesuffix(GENERAL) == GENERAL + "starting web:db\nstarting web:app\n"
 
 
 @pytest.mark.slow
 def test_progress_names_the_check_that_a_start_waits_for(tmp_path: Path) -> None:
-    check = "web:db waits for its readiness check tcp 127.0.0.1:5432"
+    check = "beta: waiting for web:db to become ready"
     waiting = [plan("web:db") | {"why": f"an operator started web; {check}", "waits": [check]}]
-    assert f"starting web:db; {check}\n" in shown(Slow(*[waiting] * 3), tmp_path)
+    assert f"starting web:db\n{check}\n" in shown(Slow(*[waiting] * 3), tmp_path)
 
 
 @pytest.mark.slow

@@ -66,7 +66,7 @@ def test_a_reachable_port_gives_no_diagnosis(host: Host) -> None:
 def test_reports_a_host_name_that_does_not_resolve() -> None:
     message = why_unreachable("nowhere.invalid", 1, None)
     assert message.startswith("cannot resolve the host name 'nowhere.invalid' (")
-    assert message.endswith("correct --host")
+    assert message.endswith("correct --connect")
     assert "cannot resolve the host name" in why_unreachable("a..b", 1, None)
 
 

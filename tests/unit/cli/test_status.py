@@ -9,6 +9,7 @@ import pytest
 from rich.console import Console
 
 from supvisors.cli.commands.status import show_status
+from supvisors.cli.show.causes import headline
 from supvisors.cli.show.selection import select
 from supvisors.domain.model import HealthState, HealthStatus
 from supvisors.wire import body_as_dict
@@ -17,22 +18,24 @@ from tests.support.cli.status import NOW_MS, STATUS, changed
 
 def shown(status: Any, show_all: bool = False, **console: Any) -> list[str]:
     out = io.StringIO()
+    if not show_all:  # that option has a first line of its own
+        print(headline(status, status), file=out)
     show_status(Console(file=out, **{"width": 200, **console}), status, NOW_MS, show_all=show_all)
     return [line.rstrip() for line in out.getvalue().splitlines()]
 
 
 def test_a_full_status_shows_all_tables_and_warnings() -> None:
     assert shown(STATUS) == [
-        "Supvisors  Down  OPERATION  master alpha",
+        "station is down.",
         "",
         "HOST   STATE    RESERVED  LAST SEEN",
         "alpha  RUNNING      15 %  0.4 s ago  master, drained",
         "beta   SILENT        0 %  42 s ago   drained",
         "gamma  UNKNOWN       0 %  never",
         "",
-        "APPLICATION  HEALTH   STATE    COPIES  FAILURES",
-        "station      Down     RUNNING  1/2     major, minor",
-        "survey       Healthy  STOPPED  0",
+        "APPLICATION  HEALTH   COPIES",
+        "station      Down     1/2",
+        "survey       Stopped  0",
         "",
         "PROCESS         STATE     COPIES  HOST   PID          UPTIME",
         "station:camera  RUNNING   1/1     alpha  812  1 day, 1:00:05  disabled",
@@ -40,8 +43,7 @@ def test_a_full_status_shows_all_tables_and_warnings() -> None:
         "station:radio   EXITED    0/0                                 unexpected exit, "
         "stopped by an operator",
         "",
-        "PLAN   APPLICATION  IN PROGRESS    WAITING                   WHY",
-        "start  station      station:radio  station:log, station:web  an operator, request 3",
+        "starting station:radio, station:log and station:web: an operator, request 3",
         "",
         "warning: gamma was never heard: look at its network",
         "warning: no quorum",
@@ -109,7 +111,7 @@ def test_an_empty_status_shows_only_the_state_line() -> None:
         warnings=[],
         warning_details=[],
     )
-    assert shown(nothing) == ["Supvisors  Down  INITIALIZATION  no master"]
+    assert shown(nothing, show_all=True) == ["Supvisors  Down  INITIALIZATION  no master"]
 
 
 @pytest.mark.parametrize(
@@ -132,7 +134,7 @@ def test_last_seen_shows_the_age_of_the_latest_tick(age_ms: int, expected_text: 
 def test_application_with_only_a_minor_failure_is_shown_as_minor() -> None:
     status = changed()
     status["applications"][0]["major_failure"] = False
-    assert shown(status)[8] == "station      Down     RUNNING  1/2     minor"
+    assert shown(status, show_all=True)[8] == "station      Down     1/2     RUNNING  minor"
 
 
 def test_control_characters_and_markup_in_names_are_shown_literally() -> None:

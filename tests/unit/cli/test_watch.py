@@ -72,9 +72,9 @@ def test_watch_shows_updates_and_restores_the_screen_on_exit(
     terminal.close()
     assert (command.returncode, stderr) == (0, "")
     before, _, rest = terminal.drawn.partition(OTHER)
-    assert "Supvisors" not in before
+    assert "station is down." not in before
     drawn, _, after = rest.rpartition(BEFORE)
-    assert "Supvisors" in drawn
+    assert "station is down." in drawn
     assert after in ("", "\x1b[?25h"), "all that follows is that the cursor is seen again"
 
 

@@ -1,4 +1,4 @@
-"""The output of `supvisors why`."""
+"""The output of `supvisors why --verbose`."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ def test_why_shows_rule_placement_and_transitions(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why=WHY), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert lines(capsys.readouterr().out) == [
         "web:db FATAL",
         "wanted as the rules specify",
@@ -174,7 +174,7 @@ def test_why_shows_the_state_and_hint_of_each_replica(
         },
     ]
     with serving(Stub(why={**WHY, "slots": slots}), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert lines(capsys.readouterr().out)[2:6] == [
         "state alpha: stopped by operator: by hand",
         "hint start it",
@@ -197,7 +197,7 @@ def test_why_shows_an_operator_stop_of_an_unmanaged_process(
         "transitions": [],
     }
     with serving(Stub(why=result), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert lines(capsys.readouterr().out)[:4] == [
         "web:db FATAL on alpha, beta",
         "wanted stopped, until an operator starts it (by beta: request 3)",
@@ -210,7 +210,7 @@ def test_why_omits_the_desired_state_without_a_rule_or_an_intent(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why={**WHY, "managed": False}), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert "wanted" not in capsys.readouterr().out
 
 
@@ -218,7 +218,7 @@ def test_why_shows_a_disabled_process_and_its_extra_arguments(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why={**WHY, "wanted": "disabled", "arguments": "-v"}), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     result = lines(capsys.readouterr().out)
     assert result[1:3] == ["wanted disabled, and cannot be started", "args -v"]
     assert "beta yes, once it is enabled" in result
@@ -228,13 +228,13 @@ def test_why_shows_that_a_surplus_process_must_be_scaled_up(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why={**WHY, "wanted": "surplus"}), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert "beta yes, once it is scaled up" in lines(capsys.readouterr().out)
 
 
 def test_why_prints_one_row_per_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(why=WHY, get_process_facts=FACTS), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert lines(capsys.readouterr().out)[6:9] == [
         "HOST STATE PID LAST EXIT RAN FOR RESTARTS SINCE WHY",
         "alpha EXITED code 3 1.200 s 4 2026-01-31 12:00:00.000+00:00 rule of web",
@@ -254,7 +254,7 @@ def test_why_shows_how_the_last_run_exited(
     changes: dict[str, Any], words: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why=WHY, get_process_facts=[{**FACTS[0], **changes}]), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert words in lines(capsys.readouterr().out)[7]
 
 
@@ -272,5 +272,5 @@ def test_why_explains_a_program_that_supvisors_has_never_started(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why={**WHY, "managed": False, "decided": ""}), tmp_path) as conf:
-        why("web:db", conf=conf)
+        why("web:db", conf=conf, verbose=True)
     assert "autostart" in lines(capsys.readouterr().out)[1]

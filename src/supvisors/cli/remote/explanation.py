@@ -33,6 +33,7 @@ _STATE_ORDER: Final = (
     "waiting_for_dependency",
     "blocked_by_failure",
     "outdated",
+    "ready",
 )
 _IN_PROGRESS: Final = frozenset(
     {"starting", "relocating", "stopping", "startable", "waiting_for_dependency"}
@@ -129,7 +130,9 @@ class Explanation:
         # A process that is the cause has the more precise text, except between two crashes.
         root = problem["subject"].removeprefix("process:") if problem is not None else ""
         is_loop = problem is not None and problem["cause"] == "crash_loop"
-        if problem is not None and (is_loop or not unsettled):
+        affected = {each["namespec"] for each in problem["processes"]} if problem else set()
+        is_related = any(each["namespec"] in affected for each in unsettled)
+        if problem is not None and (is_loop or not is_related):
             yield "Cause", causes.cause_of(self._status, problem)
             if problem["cause"] in ("crash_loop", "unhealthy"):
                 yield "Cause", problem["processes"][0]["reason"]
@@ -139,7 +142,9 @@ class Explanation:
                 yield "To do", problem["hint"]
             return
 
-        unsettled.sort(key=lambda each: each["namespec"] != root)
+        unsettled.sort(
+            key=lambda each: (each["namespec"] != root, each["namespec"] not in affected)
+        )
         first = unsettled[0]
         if problem is not None and first["namespec"] != root:
             yield "Cause", causes.cause_of(self._status, problem)
@@ -151,6 +156,10 @@ class Explanation:
         found = []
         for each in self._agent.why_application(self._application):
             if each["namespec"] not in self._processes or each["state"] not in _STATE_ORDER:
+                continue
+
+            # With another reason, it keeps running although it should have restarted or moved.
+            if each["state"] == "ready" and each["reason"] in ("", "completed"):
                 continue
 
             # An idle job or a spare worker is nothing to explain beside a service that runs.
@@ -185,7 +194,7 @@ class Explanation:
     def _about_stop(self, namespec: str, stopped: Sequence[str]) -> Iterator[Line]:
         intents = [each for each in self._status["intents"] if each["name"] == namespec]
         for intent in intents[:1]:
-            age = ago(intent["date_ms"], self._status["now_ms"])
+            age = causes.age_of_stop(self._status, intent)
             yield "Cause", f"{intent['why']}, {age}"
 
         yield "Next", f"{with_verb(stopped, 'stays', 'stay')} stopped, also after a failover"

@@ -64,7 +64,8 @@ def with_progress(
     try:
         with waiting_for(f"the {what}") as show:
             while not futures.wait([response], POLL_PERIOD_S).done:
-                show(_poll_progress(agent, plan_filter))
+                if lines := _poll_progress(agent, plan_filter):  # none between two steps
+                    show(lines)
     except KeyboardInterrupt:
         hint = "'supvisors status --plans' shows the progress"
         raise CommandError("stopped waiting, but the operation continues", hint) from None

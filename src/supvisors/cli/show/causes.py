@@ -13,13 +13,23 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
 
 if TYPE_CHECKING:
-    from supvisors.api.results import ClusterProblemBody, StatusBody, WarningBody
+    from supvisors.api.results import ClusterProblemBody, IntentBody, StatusBody, WarningBody
 
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
 #: A warning is followed by at most this many lines with its effects.
 EFFECTS_MAX: Final = 4
 _MISSING_HOST: Final = frozenset({"host_silent", "host_shut_down"})
+#: What has happened to a host, by the code of its problem.
+_HOST_EVENTS: Final = {
+    "host_silent": "{host} stopped responding{age}",
+    "host_down": "{host} stopped responding{age}",
+    "host_shut_down": "{host} was shut down{age}",
+    "agent_down": "the agent on {host} is down",
+    "supervisord_died": "the supervisord on {host} has died",
+    "programs_abandoned": "the supervisord on {host} has died",
+    "supervisord_not_responding": "the supervisord on {host} does not respond",
+}
 _CLUSTER_STATES: Final = {
     "INITIALIZATION": "The cluster is starting.",
     "RESTARTING": "The cluster is restarting.",
@@ -127,12 +137,9 @@ def _without_problems(status: StatusBody) -> str:
         return f"No problems, and programs of {listed(changing)} are starting or stopping."
 
     # An application that an operator has stopped is Healthy, but its users may not agree.
-    held = {application_of(e["name"]) for e in status["intents"] if e["wanted"] == "stopped"}
-    stopped = [
-        each["application_name"]
-        for each in status["applications"]
-        if each["statename"] == "STOPPED" and each["application_name"] in held
-    ]
+    idle = {e["application_name"] for e in status["applications"] if e["statename"] == "STOPPED"}
+    held = [e["name"] for e in status["intents"] if e["wanted"] == "stopped" and not e["address"]]
+    stopped = [application_of(name) if application_of(name) in idle else name for name in held]
     if stopped:
         return f"No problems, but an operator has stopped {listed(stopped)}."
     return "No problems."
@@ -146,7 +153,7 @@ def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
     kind, _, name = problem["subject"].partition(":")
     if problem["cause"] == "no_master":
         return _why_no_master(status, problem)
-    if problem["code"] in _MISSING_HOST:
+    if problem["code"] in _HOST_EVENTS:
         return "; ".join([_host_event(status, problem), *_moves(status, problem)])
 
     own = [each for each in problem["processes"] if each["namespec"] == name]
@@ -156,8 +163,7 @@ def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
     for intent in status["intents"]:
         is_held = intent["wanted"] in ("stopped", "disabled") and not intent["address"]
         if is_held and intent["name"] == name:
-            age = ago(intent["date_ms"], status["now_ms"])
-            return f"an operator {intent['wanted']} {name} {age}"
+            return f"an operator {intent['wanted']} {name} {age_of_stop(status, intent)}"
 
     # The warning has the errors, and `why` has the time of the next attempt.
     if problem["code"] == "keeps_failing":
@@ -165,6 +171,16 @@ def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
     if problem["code"] in ("crash_loop", "conflict", "check_failed"):
         return problem["title"]
     return about(name.removesuffix(":*"), own[0]["reason"])
+
+
+def age_of_stop(status: StatusBody, intent: IntentBody) -> str:
+    """Return how long ago an operator has stopped a process, such as "21 s ago"."""
+    # The date of a `supervisorctl stop` only orders it after the previous command.
+    stopped_ms = intent["date_ms"]
+    for each in status["processes"]:
+        if f"{each['application_name']}:{each['process_name']}" == intent["name"]:
+            stopped_ms = max(stopped_ms, 1000 * each["last_event_time"])
+    return ago(stopped_ms, status["now_ms"])
 
 
 def about(name: str, reason: str) -> str:
@@ -203,9 +219,9 @@ def _host_event(status: StatusBody, problem: ClusterProblemBody) -> str:
     seen_ms = next((e["local_time"] for e in status["addresses"] if e["address_name"] == host), 0)
     age = f" {ago(seen_ms, status['now_ms'])}" if seen_ms else ""
 
-    if problem["code"] == "host_shut_down":
-        return f"{host} was shut down{age}"
-    return f"{host} stopped responding{age}" if age else f"{host} does not respond"
+    if problem["code"] == "host_silent" and not seen_ms:
+        return f"{host} does not respond"
+    return _HOST_EVENTS[problem["code"]].format(host=host, age=age)
 
 
 def _moves(status: StatusBody, problem: ClusterProblemBody) -> Iterator[str]:

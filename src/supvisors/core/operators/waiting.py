@@ -180,7 +180,7 @@ class WaitingRequests:
         if wait.unsettled:
             return None
 
-        problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
+        problems = self._problems(wait, outcomes)
         problems += self._missing_applications(wait.request)
         if not problems:
             return CompleteRequest(wait.request_id, result=wait.result)
@@ -192,6 +192,21 @@ class WaitingRequests:
         if wait.request.action == "drain":
             problems.insert(0, f"{wait.request.names[0]} is drained, but not everything has moved")
         return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", "; ".join(problems))
+
+    def _problems(self, wait: _Wait, outcomes: list[SlotOutcome]) -> list[str]:
+        """Return why some programs are not as requested, with one explanation for one cause."""
+        found = [(each, text) for each in outcomes if (text := self._problem(wait, each))]
+        failed = {each.slot.namespec for each, _ in found if each.status.state is State.FAILED}
+
+        problems = []
+        for outcome, text in found:
+            status = outcome.status
+            is_blocked = (status.state, status.reason) == (State.BLOCKED, Reason.REQUIREMENT)
+            if is_blocked and status.subject in failed:
+                problems.append(f"{outcome.slot.namespec}: it requires {status.subject}")
+            else:
+                problems.append(text)
+        return list(dict.fromkeys(problems))
 
     def _pause_result(self, wait: _Wait) -> CompleteRequest | None:
         """Return the response to `pause` or `resume`, once the hosts have confirmed the change."""
