@@ -274,3 +274,14 @@ def test_an_operators_stop_has_the_downtime_until_the_next_start() -> None:
         "an operator stopped shop:db; shop was down for about 90 s",
         "an operator started shop:db",
     ]
+
+
+def test_a_restarted_process_does_not_count_as_moved_when_its_application_moves_later() -> None:
+    move = [
+        event(100, "STOPPING", "beta", "recovery"),
+        event(100, "STOPPED", "beta", "recovery"),
+        event(101, "STARTING", "gamma", "recovery", "beta"),
+        event(102, "RUNNING", "gamma", "recovery", "beta"),
+    ]
+    first, *_ = story(crashes(10, 10, 1), *crash_and_restart(10), *move)
+    assert first.startswith("shop:db crashed; restarted")

@@ -278,6 +278,10 @@ class Grouping:
                 self._note_stop(incident, event)
             return incident
 
+        # A worker has recovered, and is now stopped because the web server's failure moves it.
+        if event.state == "STOPPING" and previous and previous.state == "RUNNING":
+            return None
+
         # Supervisor's retries keep the cause of the first attempt.
         is_retry = event.state == "STARTING" and previous and previous.state == "BACKOFF"
         if event.state != "RUNNING" and not is_retry:

@@ -62,9 +62,10 @@ def describe_leftovers(entries: Iterable[Entry], local_host: str) -> list[Summar
 
 def _summary(text: _Text, entries: list[Entry]) -> Summary:
     counts = Counter(entry.who for entry in entries)
-    repeats = max(counts.values())
-
     last = entries[-1]
+
+    # Of several outages with an unknown beginning, only the last end is news.
+    repeats = 1 if last.code == "outage_ended" else max(counts.values())
     was_fetched = last.kind == "event" and last.first_ms
     return Summary(
         id=entries[0].id,
