@@ -33,6 +33,11 @@ requires = :db
 [program:warmup]
 command = true
 startsecs = 0
+
+[program:tool]
+command = false
+autostart = false
+startretries = 0
 """
 
 
@@ -103,3 +108,9 @@ def test_status_gives_one_warning_for_the_loss_of_hosts(hosts: LiveCluster) -> N
     assert shown.count("warning: ") == 1
     assert answer(hosts, "status --all").count("warning: ") > 3
     wait_answer(hosts, "why shop", f"shop is down.*stopped itself on beta.*{cause}")
+
+    # The missing hosts do not explain a program that fails by itself.
+    answer(hosts, "start tool --here", status=1)
+    shown = wait_answer(hosts, "status", ".*warning: tool:tool is FATAL")
+    assert shown.startswith("shop is down, because")
+    assert "exit code 1" in answer(hosts, "why tool")

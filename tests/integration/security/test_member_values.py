@@ -64,7 +64,7 @@ def test_commands_work_when_a_name_has_a_control_character(hosts: LiveCluster) -
     done = run("status", "--json", "-c", conf)
     assert done.returncode == 0, done.stderr
     assert "a␁b" in [each["application_name"] for each in json.loads(done.stdout)["applications"]]
-    assert "shop:db" in run("why", "shop", "-c", conf).stdout
+    assert "shop:db" in run("why", "shop", "--verbose", "-c", conf).stdout
     wait_for(
         lambda: "shop" in run("status", "--availability", "-c", conf).stdout,
         "shop has data",

@@ -67,47 +67,55 @@ class Explanation:
 
     def state(self) -> str:
         """Return the first line of the answer, such as "shop is running on alpha."."""
+        is_cut_off = not self._status["master"] and not causes.are_switched_off(self._status)
+        return (
+            f"{self._state()}, as far as this host can see." if is_cut_off else f"{self._state()}."
+        )
+
+    def _state(self) -> str:
         where = f" on {listed(self._hosts)}" if self._hosts else ""
         if not self._is_application:
             states = listed((each["statename"] for each in self._processes.values()), "or")
-            return f"{with_verb(self._processes, 'is', 'are')} {states}{where}."
+            return f"{with_verb(self._processes, 'is', 'are')} {states}{where}"
 
-        health = self._health
-        is_cut_off = not self._status["master"] and not causes.are_switched_off(self._status)
-        if health == "Down" and is_cut_off:
-            return f"{self._name} is down, as far as this host can see."
-        if health == "Down":
-            return f"{self._name} is down."
-        if health == "Degraded":
-            return f"{self._name} is degraded{where}."
-        if health == "Progressing":
-            return f"{self._name} has programs that are starting or stopping{where}."
-        return f"{self._name} is running{where}." if where else f"{self._name} is not running."
+        if self._health == "Down":
+            return f"{self._name} is down"
+        if self._health == "Degraded":
+            return f"{self._name} is degraded{where}"
+        if self._health == "Progressing":
+            return f"{self._name} has programs that are starting or stopping{where}"
+        return f"{self._name} is running{where}" if where else f"{self._name} is not running"
 
     def lines(self) -> Iterator[Line]:
         """Yield the rest of the answer."""
         masterless = causes.masterless_problem(self._status)
-        if masterless is not None:
-            yield from self._self_fencing()
-            yield "Cause", f"nothing can start, because {causes.cause_of(self._status, masterless)}"
-            if self._hosts:
-                yield (
-                    "Next",
-                    "programs with self_fence stop, unless paused; the others keep running",
-                )
-            yield "Next", "starts and failovers resume by themselves when the cluster has a master"
-            if masterless["hint"]:
-                yield "To do", masterless["hint"]
+        if masterless is None:
+            yield from self._own_lines()
+            for text in self._failover():
+                yield "Failover", text
             return
 
+        cause = f"nothing can start here, because {causes.cause_of(self._status, masterless)}"
+        if self._processes.keys().isdisjoint(causes.awaiting_master(self._status)):
+            yield from self._own_lines()
+            yield "Warning", cause
+            if self._hosts:
+                yield "Warning", "programs with self_fence stop without a master, unless paused"
+        else:
+            yield from self._self_fencing()
+            yield "Cause", cause
+            yield "Next", "starts and failovers resume by themselves when the cluster has a master"
+
+        if masterless["hint"]:
+            yield "To do", masterless["hint"]
+
+    def _own_lines(self) -> Iterator[Line]:
         yield from self._cause_and_outlook()
         if self._problem is None:
             for job in self._jobs[:LINES_MAX]:
                 yield "Job", causes.about(job["namespec"], job["why"])
         for text in self._other_warnings()[:LINES_MAX]:
             yield "Warning", text
-        for text in self._failover():
-            yield "Failover", text
 
     # --- the cause, and what happens next ------------------------------------------------------
 
@@ -140,6 +148,8 @@ class Explanation:
                 yield "Next", "it is started again after each crash"
             if problem["hint"]:
                 yield "To do", problem["hint"]
+            elif root == f"{self._application}:*":
+                yield "To do", "see 'supvisors status' for the option, its file and its line"
             return
 
         unsettled.sort(
@@ -223,7 +233,8 @@ class Explanation:
         subject = "" if is_shared else f"{namespec_of(latest)}: "
         age = ago(latest["event_time_ms"], self._status["now_ms"])
         yield "Cause", f"{subject}{latest['cause']}, {age}"
-        yield "Next", "no start or stop is pending"
+        if self._status["master"]:
+            yield "Next", "no start or stop is pending"
 
     def _other_warnings(self) -> list[str]:
         """Return the warnings about these processes that their worst problem does not include."""

@@ -72,8 +72,5 @@ def _last_lines(agent: AgentClient, namespec: str, host: str) -> list[str]:
     for channel in ("stdout", "stderr"):
         with suppress(CommandError):  # with `redirect_stderr`, there is only one log
             text = agent.tail_process(namespec, channel=channel, length=BYTES_MAX, address=host)
-
-            # Supervisor's retries write the same error several times.
-            latest_first = dict.fromkeys(reversed(text.expandtabs().splitlines()))
-            lines += reversed(list(latest_first)[:LINES_MAX])
+            lines += text.expandtabs().splitlines()[-LINES_MAX:]
     return lines

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from supvisors.cli.remote.names import namespec_of
 from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
 
 if TYPE_CHECKING:
@@ -55,7 +56,9 @@ def headline(status: StatusBody, part: StatusBody) -> str:
         part: the part of `status` that the operator has asked for.
     """
     if masterless := masterless_problem(status):
-        return _without_master(status, masterless, _applications_at(part, "Down"))
+        waiting = set(map(application_of, awaiting_master(status)))
+        down = [name for name in _applications_at(part, "Down") if name in waiting]
+        return _without_master(status, masterless, down)
 
     for level in ("Down", "Degraded"):
         if applications := _applications_at(part, level):
@@ -111,7 +114,7 @@ def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[
     cause = cause_of(status, problem)
     missing = _missing_hosts(status)
     if problem["code"] != "no_quorum" or not missing:
-        return f"Nothing can start or fail over now, because {cause}."
+        return f"Nothing can start here, because {cause}."
 
     # From one side of a partition, an application seems down although the other side runs it.
     if not are_switched_off(status):
@@ -121,8 +124,9 @@ def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[
         return f"{effect}, because {cause}. Check {listed(missing)}, and the network."
 
     effect = f"{with_verb(down, 'is', 'are')} down" if down else "Nothing can fail over"
-    is_one_enough = len(status["addresses"]) == 3 and len(missing) == 2
-    return f"{effect}, because {cause}. Start {listed(missing, 'or' if is_one_enough else 'and')}."
+    if len(status["addresses"]) == 3 and "cluster" not in status:
+        return f"{effect}, because {cause}. Start {listed(missing, 'or')}."
+    return f"{effect}, because {cause}. Start more of them."
 
 
 def _without_problems(status: StatusBody) -> str:
@@ -138,11 +142,18 @@ def _without_problems(status: StatusBody) -> str:
 
     # An application that an operator has stopped is Healthy, but its users may not agree.
     idle = {e["application_name"] for e in status["applications"] if e["statename"] == "STOPPED"}
-    held = [e["name"] for e in status["intents"] if e["wanted"] == "stopped" and not e["address"]]
+    held = _held(status)
     stopped = [application_of(name) if application_of(name) in idle else name for name in held]
     if stopped:
         return f"No problems, but an operator has stopped {listed(stopped)}."
     return "No problems."
+
+
+def _held(status: StatusBody) -> list[str]:
+    """Return the processes that run nowhere, and that an operator has stopped or disabled."""
+    running = {namespec_of(each) for each in status["processes"] if each["addresses"]}
+    intents = (each for each in status["intents"] if each["wanted"] in ("stopped", "disabled"))
+    return [each["name"] for each in intents if each["name"] not in running]
 
 
 # --- one cause ---------------------------------------------------------------------------------
@@ -178,7 +189,7 @@ def age_of_stop(status: StatusBody, intent: IntentBody) -> str:
     # The date of a `supervisorctl stop` only orders it after the previous command.
     stopped_ms = intent["date_ms"]
     for each in status["processes"]:
-        if f"{each['application_name']}:{each['process_name']}" == intent["name"]:
+        if namespec_of(each) == intent["name"]:
             stopped_ms = max(stopped_ms, 1000 * each["last_event_time"])
     return ago(stopped_ms, status["now_ms"])
 
@@ -200,8 +211,10 @@ def _missing_hosts(status: StatusBody) -> list[str]:
 
 
 def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
+    if problem["code"] == "directors_unreachable" and "cluster" in status:
+        return f"this host cannot reach {listed(status['cluster']['directors'], 'or')}"
     if problem["code"] != "no_quorum":
-        return "the cluster has no working master"
+        return "this host reaches no working master"
 
     # In a star, most hosts can be running although the few that vote are not.
     total = len(status["addresses"])
@@ -272,7 +285,10 @@ def warnings_by_cause(status: StatusBody) -> list[CauseWarning]:
     """Return one warning for each cause, the worst first."""
     problems = {each["id"]: each for each in status["problems"] if each["cause"] != "other"}
     masterless = masterless_problem(status)
-    lacks_quorum = masterless is not None and masterless["code"] == "no_quorum"
+
+    # A master that has just lost its quorum has no warning that could stand for the others.
+    has_warning = masterless is not None and masterless["code"] != masterless["cause"]
+    folded = _explained_by_missing_master(status) if has_warning else []
 
     by_problem = defaultdict(list)
     others = []
@@ -284,7 +300,7 @@ def warnings_by_cause(status: StatusBody) -> list[CauseWarning]:
 
     found: list[CauseWarning] = []
     for key, problem in problems.items():
-        if lacks_quorum and _is_part_of_lost_quorum(problem):
+        if problem in folded:
             continue
 
         # The cause itself has no warning while it is being repaired, as during a restart.
@@ -293,8 +309,8 @@ def warnings_by_cause(status: StatusBody) -> list[CauseWarning]:
             found += (CauseWarning(text) for text, _ in by_problem[key])
             continue
 
-        if lacks_quorum and problem is masterless:
-            effects = list(_effects_of_lost_quorum(status))
+        if problem is masterless:
+            effects = list(_effects_of_missing_master(status))
         else:
             effects = [*own[1:], *_effects(problem)]
         found.append(CauseWarning(own[0], _limited(effects)))
@@ -302,16 +318,33 @@ def warnings_by_cause(status: StatusBody) -> list[CauseWarning]:
     return [*found, *map(CauseWarning, _merged(others))]
 
 
-def _is_part_of_lost_quorum(problem: ClusterProblemBody) -> bool:
-    """Return whether a problem is a missing host, or a process that no master can start."""
-    return problem["code"] in _MISSING_HOST or problem["code"] == "process_down"
+def _explained_by_missing_master(status: StatusBody) -> list[ClusterProblemBody]:
+    """Return the problems of the missing hosts, and of processes that only wait for a master."""
+    # A program that has failed or was stopped would be down with a master too.
+    failed = (e for e in status["processes"] if e["statename"] == "FATAL" or not e["expected_exit"])
+    unrelated = {f"process:{name}" for name in (*map(namespec_of, failed), *_held(status))}
+
+    found = []
+    for problem in status["problems"]:
+        is_waiting = problem["code"] == "process_down" and problem["subject"] not in unrelated
+        if is_waiting or problem["code"] in _MISSING_HOST:
+            found.append(problem)
+    return found
 
 
-def _effects_of_lost_quorum(status: StatusBody) -> Iterator[str]:
-    parts = list(filter(_is_part_of_lost_quorum, status["problems"]))
-    down = [e["namespec"] for problem in parts for e in problem["processes"] if not e["has_moved"]]
-    if down:
-        yield f"affected: {listed(down)}"
+def awaiting_master(status: StatusBody) -> list[str]:
+    """In a cluster without a master, return the processes that this or a missing host affects."""
+    problems = _explained_by_missing_master(status)
+    return [
+        e["namespec"] for problem in problems for e in problem["processes"] if not e["has_moved"]
+    ]
+
+
+def _effects_of_missing_master(status: StatusBody) -> Iterator[str]:
+    if affected := awaiting_master(status):
+        yield f"affected: {listed(affected)}"
+
+    parts = status["problems"]
     yield from (_host_event(status, each) for each in parts if each["code"] in _MISSING_HOST)
 
 
