@@ -213,7 +213,7 @@ def check_health_after_loss(hosts: list[Host], lost: str) -> None:
 
     wait_for(lambda: is_shown("Degraded", "Healthy"))
     text = run("status", "-c", hosts[0].supervisord.conf).stdout
-    assert text.startswith(f"{lost} stopped responding"), text
+    assert text.startswith(f"ntp is degraded: {lost} stopped responding"), text
     (problem,) = (
         p for p in hosts[0].alice.get("summary").json["problems"] if p["cause"] != "other"
     )

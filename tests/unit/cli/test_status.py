@@ -210,3 +210,20 @@ def test_a_warning_that_several_hosts_report_is_shown_once() -> None:
         "warning: at alpha, beta, gamma: reverted",
         "warning: at beta: disk full",
     ]
+
+
+def test_first_line_names_the_cause_of_a_recovery_instead_of_a_waiting_process() -> None:
+    radio = {"namespec": "station:radio", "has_moved": False, "is_moving": False, "reason": "waits"}
+    waiting = {
+        "cause": "process_failed",
+        "code": "process_failed",
+        "subject": "process:station:radio",
+        "processes": [radio],
+    }
+    plan = {"waiting": ["station:radio"], "why": "it leaves alpha", "waits": []}
+    status = changed(problems=[waiting], plans=[plan], intents=[])
+    assert headline(status, status) == "station is down: it leaves alpha."
+
+    stall = {"cause": "supervisord_died", "code": "supervisord_not_responding"}
+    status["problems"].append({**waiting, **stall, "subject": "host:alpha"})
+    assert headline(status, status) == "station is down: the supervisord on alpha does not respond."

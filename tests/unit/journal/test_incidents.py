@@ -285,3 +285,8 @@ def test_a_restarted_process_does_not_count_as_moved_when_its_application_moves_
     ]
     first, *_ = story(crashes(10, 10, 1), *crash_and_restart(10), *move)
     assert first.startswith("shop:db crashed; restarted")
+
+
+def test_a_move_is_listed_although_its_crash_has_not_been_reported() -> None:
+    plan = entry(10, "plan", "shop", code="plan_began", cause="recovery", why="it leaves beta")
+    assert story(plan) == ["shop was affected by a failure (it leaves beta)"]

@@ -10,6 +10,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.show.causes import plan_cause
 from supvisors.cli.show.phrases import listed
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
@@ -57,8 +58,7 @@ def print_plan_summary(console: Console, found: Sequence[PlanBody]) -> None:
     """Print a line for the starts or stops that have one cause, followed by what they wait for."""
     by_cause: dict[tuple[str, str], list[PlanBody]] = {}
     for plan in found:
-        cause = plan["why"].removesuffix("".join(f"; {wait}" for wait in plan["waits"]))
-        by_cause.setdefault((plan["verb"], cause), []).append(plan)
+        by_cause.setdefault((plan["verb"], plan_cause(plan)), []).append(plan)
 
     console.print()
     for (verb, cause), plans in by_cause.items():

@@ -87,7 +87,7 @@ def _show_answer(console: Console, explanation: Explanation) -> None:
     console.print(Text(printable(explanation.state()), "bold"))
 
     previous = ""
-    for label, text in explanation.lines():
+    for label, text in dict.fromkeys(explanation.lines()):
         shown = "" if label == previous else f"{label}:"
         console.print(Text.assemble((f"{shown:{_LABEL_WIDTH + 2}}", QUIET), printable(text)))
         previous = label

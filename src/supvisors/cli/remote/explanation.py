@@ -156,9 +156,14 @@ class Explanation:
             key=lambda each: (each["namespec"] != root, each["namespec"] not in affected)
         )
         first = unsettled[0]
-        if problem is not None and first["namespec"] != root:
+        only_waits = first["state"] == "waiting_for_dependency"
+        if problem is not None and (first["namespec"] != root or only_waits):
             yield "Cause", causes.cause_of(self._status, problem)
         yield from self._about_process(first, unsettled[1:])
+
+        # The application recovers elsewhere, but only an operator can repair its host.
+        if problem is not None and problem["cause"] == "supervisord_died":
+            yield "To do", problem["hint"]
 
     def _unsettled(self) -> list[ProcessReasonBody]:
         """Return the processes that do not simply run, the likely cause of the others first."""

@@ -14,7 +14,13 @@ from supvisors.cli.remote.names import namespec_of
 from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
 
 if TYPE_CHECKING:
-    from supvisors.api.results import ClusterProblemBody, IntentBody, StatusBody, WarningBody
+    from supvisors.api.results import (
+        ClusterProblemBody,
+        IntentBody,
+        PlanBody,
+        StatusBody,
+        WarningBody,
+    )
 
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
@@ -80,12 +86,22 @@ def problem_of(status: StatusBody, namespecs: Collection[str]) -> ClusterProblem
     """Return the worst problem that still affects one of these processes."""
     # An application with invalid options is listed as `group:*`.
     names = {*namespecs, *(f"{application_of(name)}:*" for name in namespecs)}
+    found = []
     for problem in status["problems"]:
-        if any(
-            each["namespec"] in names and not each["has_moved"] for each in problem["processes"]
-        ):
-            return problem
-    return None
+        affected = (each["namespec"] for each in problem["processes"] if not each["has_moved"])
+        if not names.isdisjoint(affected):
+            found.append(problem)
+    if not found:
+        return None
+
+    # While an application leaves a supervisord that hangs, its programs only wait for each other.
+    stalls = [each for each in found if each["cause"] == "supervisord_died"]
+    return stalls[0] if stalls and is_being_repaired(found[0]) else found[0]
+
+
+def is_being_repaired(problem: ClusterProblemBody) -> bool:
+    """Return whether a problem is a process that has no warning, because it is about to start."""
+    return problem["code"] == "process_failed"
 
 
 def members_of(status: StatusBody, application: str) -> list[str]:
@@ -176,12 +192,22 @@ def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
         if is_held and intent["name"] == name:
             return f"an operator {intent['wanted']} {name} {age_of_stop(status, intent)}"
 
+    # Its own reason would only name the program for which it waits.
+    for plan in status["plans"]:
+        if is_being_repaired(problem) and name in plan["waiting"]:
+            return plan_cause(plan)
+
     # The warning has the errors, and `why` has the time of the next attempt.
     if problem["code"] == "keeps_failing":
         return f"{name} keeps failing"
     if problem["code"] in ("crash_loop", "conflict", "check_failed"):
         return problem["title"]
     return about(name.removesuffix(":*"), own[0]["reason"])
+
+
+def plan_cause(plan: PlanBody) -> str:
+    """Return why a plan starts or stops its processes, without what it is waiting for."""
+    return plan["why"].removesuffix("".join(f"; {wait}" for wait in plan["waits"]))
 
 
 def age_of_stop(status: StatusBody, intent: IntentBody) -> str:

@@ -112,6 +112,11 @@ def _history_text(entry: Entry, local_host: str) -> _Text | None:
     if entry.code == "plan_ended" and is_first_start and entry.who == entry.application:
         return _Text(entry.who, "was started automatically")
 
+    # A supervisord that hangs reports the crash only when it resumes.
+    is_recovery = entry.cause == CauseCode.RECOVERY and entry.who == entry.application
+    if entry.code == "plan_began" and is_recovery:
+        return _Text(entry.who, "was affected by a failure", entry.why, is_failure=True)
+
     # Its beginning is unknown if this host had no master then.
     if entry.code == "outage_ended":
         return None if entry.is_own else _Text(entry.who, "is no longer down")
