@@ -263,7 +263,8 @@ def test_status_history_and_events_show_an_update_and_its_reversal(tmp_path: Pat
         (tmp_path / "web.v2.alpha").touch()
         shop.wait_result("reverted")
         result = shop.record()["summary"]
-        assert shop.run("status").count(result) == 1
+        _first_line, details = shop.run("status").split("\n", 1)  # it repeats the worst problem
+        assert details.count(result) == 1
         assert "restarted after shop:web" not in shop.run("history", "--verbose")
 
         assert shop.states_with_cause("revert") == {
