@@ -188,7 +188,7 @@ def test_events_command_explains_why_it_cannot_connect(host: LiveHost, tmp_path:
         check_one_line(done, 1)
         return done.stderr
 
-    assert "cannot resolve the host name 'nowhere.invalid'" in why("--host", "nowhere.invalid")
+    assert "cannot resolve the host name 'nowhere.invalid'" in why("--connect", "nowhere.invalid")
     assert "nothing is listening on 127.0.0.9:" in why("--port", str(free_port()))
     assert "does not match --server-key" in why("--server-key", zmq.curve_keypair()[0].decode())
     assert f"supvisors keys client add NAME '{public}'" in why()
