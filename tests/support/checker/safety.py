@@ -243,13 +243,5 @@ def _check_stop_is_completed(
             detail = f"{run} still runs after {write}"
             is_open = due_s > cluster.now_s
             violation = Violation(Property.STOP_HOLDS, "still-running", at_s, detail, is_open)
-
-            # See "A stop with `supervisorctl` can be lost" in docs/known-issues.md.
-            is_from_other_master = (
-                isinstance(write.source, Run)
-                and run.host != write.host
-                and cluster.configuration.allows_two_masters
-                and cluster.timeline.is_concurrent(run, write.source)
-            )
-            report.add(violation, Exemption.PARTITION if is_from_other_master else write.exemption)
+            report.add(violation, write.exemption)
             return

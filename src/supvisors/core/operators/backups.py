@@ -18,6 +18,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.enrolment import shares_ports
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.operators.local_stops import local_stop
 from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
 from supvisors.core.protocol.records import (
@@ -33,7 +34,7 @@ from supvisors.core.protocol.records import (
     is_pattern_scope,
     slot_key,
 )
-from supvisors.core.reconciler.model import HostState, Reason, SlotOutcome, State
+from supvisors.core.reconciler.model import HostState, Reason, SlotOutcome
 from supvisors.core.reconciler.runs import is_operator_stop
 from supvisors.core.rulebook import RuleBook, RulesRestorer, is_automatic
 from supvisors.core.shared import Shared
@@ -132,7 +133,7 @@ class Backups:
         named = (record for record in self._desired if not is_pattern_scope(record.name))
         records = [
             *(self._saved(record, unrepeatable) for record in named),
-            *filter(None, map(_local_stop, outcomes)),
+            *filter(None, map(local_stop, outcomes)),
         ]
 
         return Backup(
@@ -515,19 +516,6 @@ def _was_stopped(assignment: Assignment | None, runs: Sequence[Run]) -> bool:
         return is_operator_stop(run) or (run.phase in _STOPPED_PHASES and not run.stop_requested)
     newest = max((run.generation for run in runs), default=0)
     return any(run.phase in _STOPPED_PHASES for run in runs if run.generation == newest)
-
-
-def _local_stop(outcome: SlotOutcome) -> DesiredState | None:
-    """Return a stop record for a program that was stopped with `supervisorctl`, or None.
-
-    The desired state does not contain such a stop, so a backup would otherwise lose it.
-    """
-    slot = outcome.slot
-    if outcome.own_status.state is not State.STOPPED_BY_OPERATOR or slot.run is None:
-        return None
-    timestamp = max(slot.run.ended_at, slot.run.generation, slot.desired.start.timestamp) + 1
-    stop = Cause(timestamp, CauseKind.MANUAL_STOP, address=slot.run.address)
-    return DesiredState(slot.namespec, slot.replica, stop=stop)
 
 
 def _completion(outcome: SlotOutcome) -> Assignment | None:

@@ -27,6 +27,7 @@ from supvisors.core.explain.deployments import log_milestones
 from supvisors.core.explain.views import Views
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder, Written
+from supvisors.core.operators.local_stops import missed_stop
 from supvisors.core.operators.removal import HostRemovals
 from supvisors.core.operators.requests import (
     MASTERLESS,
@@ -546,6 +547,7 @@ class Orchestrator:
                 self.views.show_fenced_runs(outcome.slot)
                 self._sender.release(key)
             else:
+                self._keep_local_stop(key)
                 self.control_loop.mark(key)
         elif kind == "application" and not self.control_loop.may_act:
             self.control_loop.mark_application(name)
@@ -558,6 +560,20 @@ class Orchestrator:
             is_unknown = host.intersects(self._coordinator.losses.unknown)
             if is_unknown or self._hosts.has_other_stored_labels(key[2]):
                 self._coordinator.changed |= host
+
+    def _keep_local_stop(self, key: Key) -> None:
+        """Pass on a `supervisorctl stop` on this host that another master's table lacks."""
+        if not self._coordinator.may_have_two_masters:
+            return
+
+        before = self.control_loop.get(key)
+        assignment = self.slots.assignment(key)
+        report = self._shared.reports.of(key[1]).get(self._shared.addresses.local.name)
+        if before is None or assignment is None or report is None:
+            return
+
+        if stop := missed_stop(before.slot, assignment, report):
+            self.desired.write([stop])
 
     def _mark_address_rivals(self, namespec: str) -> None:
         """Evaluate the programs of other groups that wait for a program's floating address."""
