@@ -234,7 +234,7 @@ class Agent:
             stored_rules=rules.stored_text,
         )
         self._alarm_saver = BackgroundSaver(settings.state_dir, ALARMS, log)
-        self._alarms = Alarms(events, self._alarm_saver)
+        self._alarms = Alarms(events, self._alarm_saver, self._control_socket.flush_summary)
         self._router = self._make_router(event_store)
         events.describe_with(
             lambda: self._router.relayed_cluster_id() or self._core.cluster_id,

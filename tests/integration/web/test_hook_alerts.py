@@ -321,3 +321,10 @@ def test_a_returning_host_repeats_an_end_only_if_another_may_have_missed_the_ale
     hosts.run(20, others)
     hosts.run(60, others + away)
     assert hosts.states.split() == ["DOWN", *["HEALTHY"] * ends]
+
+
+def test_alarm_names_its_cause_if_the_problem_ends_just_before_the_message() -> None:
+    hosts = Hosts()
+    hosts.run(1, problems=[CRASH])
+    hosts.run(1, alarm="DOWN")
+    assert [each.text for each in hosts.sent] == ["shop is down: web is down. It exited"]

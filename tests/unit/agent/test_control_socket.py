@@ -103,3 +103,34 @@ def test_malformed_line_closes_only_its_connection(line: bytes) -> None:
 @pytest.mark.needs("root")
 def test_another_user_is_disconnected_even_if_the_socket_is_world_writable() -> None:
     assert answers(call("shutdown"), 1, uid=NOBODY.pw_uid) == []
+
+
+def test_flush_sends_a_summary_that_waits_for_the_end_of_its_pause() -> None:
+    sent: list[SummaryUpdate] = []
+
+    def summary() -> SummaryUpdate:
+        sent.append(SummaryUpdate(ClusterSummary(), len(sent)))
+        return sent[-1]
+
+    async def talk(path: str) -> None:
+        server = ControlSocket(
+            address="alpha",
+            run=print,
+            summary=summary,
+            metrics=lambda: AgentMetrics([], None),
+            write_log=print,
+        )
+        await server.open(path)
+        reader, writer = await asyncio.open_unix_connection(path)
+        await reader.readline()
+
+        server.changed()
+        server.flush_summary()
+        assert len(sent) == 2
+        assert await reader.readline() == encode_line(sent[1])
+        writer.transport.abort()
+        server.close()
+        await asyncio.sleep(0)
+
+    with common_directory() as directory:
+        asyncio.run(talk(str(directory / "control")))

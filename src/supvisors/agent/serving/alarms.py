@@ -24,12 +24,21 @@ _STARTING_UP: Final = (SupvisorsState.INITIALIZATION, SupvisorsState.DEPLOYMENT)
 class Alarms:
     """Publishes and saves the alarms, so that the next agent neither repeats nor forgets one.
 
+    Args:
+        flush_summary: sends the HTTP server the summary from which hooks take an alarm's cause.
+
     Attributes:
         raised: the published statuses of the applications that have failed.
         is_current: this agent has updated `raised` since it was loaded.
     """
 
-    def __init__(self, events: EventService, saver: BackgroundSaver[AlarmStatus]) -> None:
+    def __init__(
+        self,
+        events: EventService,
+        saver: BackgroundSaver[AlarmStatus],
+        flush_summary: Callable[[], None],
+    ) -> None:
+        self._flush_summary = flush_summary
         self._events = events
         self._saver = saver
         self._watch = AlarmWatch()
@@ -47,7 +56,10 @@ class Alarms:
         """
         began_s = time.thread_time()
         current = view()
-        self.update(self._watch.assess(time.monotonic(), current, self.raised))
+        raised = self._watch.assess(time.monotonic(), current, self.raised)
+        if raised and raised != self.raised:
+            self._flush_summary()
+        self.update(raised)
         self._record_outages(current)
 
         pause_s = max(PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)

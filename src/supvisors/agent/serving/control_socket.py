@@ -161,6 +161,12 @@ class ControlSocket:
             due_s = max(self._summary_due_s, self._loop.time() + BURST_S)
             self._summary_timer = self._loop.call_at(due_s, self._send_summary)
 
+    def flush_summary(self) -> None:
+        """Send a scheduled summary now, although the pause after the previous one is not over."""
+        if self._summary_timer is not None:
+            self._summary_timer.cancel()
+            self._send_summary()
+
     def call_http_server(self, method: str, params: Sequence[str], reply: Reply) -> None:
         """Forward a command to the HTTP server; `reply` receives its result or a fault."""
         if self._client is None or len(self._pending_replies) >= WAITING_MAX:

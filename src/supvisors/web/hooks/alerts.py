@@ -116,6 +116,7 @@ class AlertWatch:
         self._timestamp_of = timestamp_of
         #: For each alert, the state of its condition and since when it has been observed.
         self._observed: dict[str, tuple[str, int]] = {}
+        self._previous_summary = ClusterSummary()
 
     def lose_notifier(self, last_seen_ms: int) -> None:
         """Record that the notifier may not have sent the latest changes."""
@@ -151,6 +152,7 @@ class AlertWatch:
     ) -> Iterator[Notification]:
         """Update the records, and yield the notifications that this host must send."""
         current = dict(self._conditions(summary, paused))
+        self._previous_summary = summary
         before = self._observed
         self._observed = {}
         for key, condition in current.items():
@@ -209,7 +211,10 @@ class AlertWatch:
         found = conditions.warning_conditions(summary) if "warnings" in self._headers else {}
         if "alarm" in self._headers:
             for name, alarm in self._cluster.alarms.items():
-                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, summary, self._cluster)
+                # An alarm outlasts its cause by a moment, for example after a quick failover.
+                recent = (summary, self._previous_summary)
+                source = next((e for e in recent if conditions.problems_of(name, e)), summary)
+                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, source, self._cluster)
         return found
 
     def _conditions(

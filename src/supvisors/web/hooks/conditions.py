@@ -137,10 +137,15 @@ def unrecovered(summary: ClusterSummary, alerts: Collection[str]) -> Iterator[st
                 yield alert_id(WarningBody(id="", code="process_down", subject=subject))
 
 
+def problems_of(application: str, summary: ClusterSummary) -> list[dict[str, Any]]:
+    """Return the problems from which processes of an application still suffer."""
+    return [each for each in summary.problems if _processes_of(application, each)]
+
+
 def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluster) -> Condition:
     """Return the condition of a failed application, with a text that names the main cause."""
     name = alarm.application_name
-    problems = [each for each in summary.problems if _processes_of(name, each)]
+    problems = problems_of(name, summary)
 
     # When one program moves its application, all others are down too. Only the cause has a hint.
     problems.sort(key=lambda each: (not each["subject"].startswith("host:"), not each["hint"]))
