@@ -117,6 +117,11 @@ def namespec(group: str, name: str) -> str:
     return f"{group}:{name}"
 
 
+def application_of(name: str) -> str:
+    """Return the application of a namespec, which is the part before its colon."""
+    return name.partition(":")[0]
+
+
 def process_index(name: str, number: int | None = None) -> int:
     """Return the index of a process, which `#` and `@` use to select its host.
 

@@ -37,10 +37,11 @@ def may_end_descendants(instruction: Instruction, run: Run | None) -> bool:
     This needs no system call, so it spares most unmanaged programs a delay of their exit events.
     """
     is_controlled = instruction.is_managed or instruction.is_service or instruction.has_checks
-    return is_controlled or _is_self_fenced(instruction, run)
+    return is_controlled or is_self_fenced(instruction, run)
 
 
-def _is_self_fenced(instruction: Instruction, run: Run | None) -> bool:
+def is_self_fenced(instruction: Instruction, run: Run | None) -> bool:
+    """Return whether a program has `self_fence` in its rules or in its run."""
     # A child that survived a crash during a pause would run twice after the next failover.
     return bool(instruction.self_fence_s or (run and run.self_fence_s))
 
@@ -65,7 +66,7 @@ class Descendants:
         self._instruction = instruction
         self._scan = scan
         self._processes = ProcessGroup(main.pid, main.descendants)
-        self._is_self_fenced = _is_self_fenced(instruction, main.run)
+        self._is_self_fenced = is_self_fenced(instruction, main.run)
 
         # Health checks test all of a program's processes, and no part of a program with
         # `self_fence` may run twice. Any other program may keep a daemon in another group.

@@ -21,7 +21,7 @@ from typing import Final
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.requirements import RequirementTracker
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.protocol.records import (
     Assignment,
     Cause,
@@ -51,7 +51,7 @@ from supvisors.core.reconciler.requires import ITERATIONS_MAX
 from supvisors.core.reconciler.runs import is_same_run
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.model import ConciliationStrategy, application_of
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.protocol.records import Key, slot_key
 from supvisors.core.reconciler.model import IN_PROGRESS, Reason, SlotOutcome, State
 from supvisors.core.reconciler.requires import (
@@ -22,7 +22,7 @@ from supvisors.core.reconciler.requires import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.domain.model import ProcessRule, ProcessState
+from supvisors.domain.model import ProcessRule, ProcessState, application_of
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import HealthState, Phase
 

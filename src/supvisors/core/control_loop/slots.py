@@ -35,15 +35,11 @@ from supvisors.domain.model import (
     ConciliationStrategy,
     ProcessInfo,
     StartingStrategy,
+    application_of,
     process_index,
 )
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, LoadedRules, ProgramReport, StartMode, UpdateStage
-
-
-def application_of(namespec: str) -> str:
-    """Return the application of a process."""
-    return namespec.partition(":")[0]
 
 
 class Slots:

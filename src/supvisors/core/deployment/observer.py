@@ -7,11 +7,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from typing import Final
 
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.protocol.records import CauseKind, Deployment, HostStep
 from supvisors.core.reconciler.model import FAILURES, OWN_FAILURES, Reason, SlotOutcome, State
 from supvisors.core.shared import Shared
 from supvisors.domain.deployments import StepReport
+from supvisors.domain.model import application_of
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 _STARTING: Final = frozenset({State.WAITING, State.STARTABLE, State.STARTING})

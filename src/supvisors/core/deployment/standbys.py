@@ -21,11 +21,11 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.protocol.records import Deletion, MarkReason, ReleaseMark
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
-from supvisors.domain.model import AddressState
+from supvisors.domain.model import AddressState, application_of
 from supvisors.domain.runs import Defect
 
 #: A mark has at most this many digests of other hosts, so that its size is constant.

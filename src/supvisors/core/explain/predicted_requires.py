@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from supvisors.core.control_loop.slots import application_of
 from supvisors.core.reconciler.model import (
     Application,
     Cluster,
@@ -19,7 +18,7 @@ from supvisors.core.reconciler.requires import (
     process_standing,
     slot_standing,
 )
-from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.model import ApplicationRule, ProcessRule, application_of
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 

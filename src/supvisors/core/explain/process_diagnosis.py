@@ -13,7 +13,6 @@ from functools import cache
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.control_loop.slots import application_of
 from supvisors.core.explain import remedies, texts
 from supvisors.core.explain.diagnosis import dead_supervisord, format_duration
 from supvisors.core.explain.progress import is_left_out, is_missing_replica
@@ -48,6 +47,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     ProcessRule,
     ProcessState,
+    application_of,
 )
 from supvisors.domain.notice import Notice, with_details
 from supvisors.domain.patterns import OWN_GROUPS

@@ -8,13 +8,14 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain.texts import is_allowed
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
 from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
+from supvisors.domain.model import application_of
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Defect
 

@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain import texts
 from supvisors.core.explain.jobs import describe_job
 from supvisors.core.explain.plans import Plans
@@ -47,7 +47,13 @@ from supvisors.core.view import (
     ProcessExplanation,
     SlotStatus,
 )
-from supvisors.domain.model import ALL_ADDRESSES, AddressState, CauseCode, ProcessState
+from supvisors.domain.model import (
+    ALL_ADDRESSES,
+    AddressState,
+    CauseCode,
+    ProcessState,
+    application_of,
+)
 from supvisors.domain.notice import Notice
 
 #: A change of `self_fence` normally takes effect well within this time.

@@ -17,7 +17,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.enrolment import shares_ports
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.operators.local_stops import local_stop
 from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
@@ -39,7 +39,7 @@ from supvisors.core.reconciler.runs import is_operator_stop
 from supvisors.core.rulebook import RuleBook, RulesRestorer, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
-from supvisors.domain.model import AddressState, RunningFailureStrategy, Topology
+from supvisors.domain.model import AddressState, RunningFailureStrategy, Topology, application_of
 from supvisors.domain.runs import ACTIVE_PHASES, Phase, Run
 
 #: The argument of a request that restores only the hosts, their fences and their absences.

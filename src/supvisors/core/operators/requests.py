@@ -10,7 +10,7 @@ from typing import Final
 from supvisors.core import rejections
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain import texts
 from supvisors.core.explain.pauses import release_hint
 from supvisors.core.protocol.messages import Request
@@ -50,7 +50,7 @@ from supvisors.core.reconciler.runs import is_moved_away
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
-from supvisors.domain.model import AddressState, ExtraArgs, StartingStrategy
+from supvisors.domain.model import AddressState, ExtraArgs, StartingStrategy, application_of
 from supvisors.domain.patterns import OWN_GROUPS, PatternError, compile_pattern
 from supvisors.domain.runs import Phase
 

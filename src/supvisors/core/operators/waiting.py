@@ -14,7 +14,7 @@ from supvisors.core import rejections
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain import texts
 from supvisors.core.explain.pauses import why_not_in_effect
 from supvisors.core.protocol.inputs import RequestId
@@ -31,7 +31,7 @@ from supvisors.core.protocol.records import (
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.pauses import is_unconfirmed
 from supvisors.core.shared import Shared
-from supvisors.domain.model import AddressState, HealthState
+from supvisors.domain.model import AddressState, HealthState, application_of
 from supvisors.domain.notice import with_details
 
 #: How long an operator is kept waiting, and how long if there is no master all that time.

@@ -11,7 +11,6 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.control_loop.slots import application_of
 from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
@@ -25,6 +24,7 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
+from supvisors.domain.model import application_of
 
 #: How long a program must be missing before its records are deleted. An update takes seconds.
 MISSING_S: Final = 120.0

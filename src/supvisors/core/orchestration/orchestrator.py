@@ -19,7 +19,7 @@ from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.deployment.deployments import Deployments
 from supvisors.core.deployment.handover import DeploymentHandover
 from supvisors.core.deployment.standbys import Standbys
@@ -70,6 +70,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     StartingStrategy,
     SupvisorsState,
+    application_of,
 )
 from supvisors.domain.runs import BY_SHUTDOWN
 

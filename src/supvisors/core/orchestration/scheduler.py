@@ -13,7 +13,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.control_loop.jobs import is_due, is_requested, was_made, was_rejected
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.control_loop.slots import Slots
 from supvisors.core.protocol.records import (
     NO_CAUSE,
     Cause,
@@ -29,6 +29,7 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.view import JobStatus
 from supvisors.domain.immutable import replace
+from supvisors.domain.model import application_of
 from supvisors.domain.runs import Phase
 from supvisors.domain.schedule import due_times_s, is_valid_schedule, next_due_s, time_text
 

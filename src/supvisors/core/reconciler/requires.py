@@ -21,7 +21,7 @@ from supvisors.core.reconciler.model import (
     State,
     Unmet,
 )
-from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule
+from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule, application_of
 from supvisors.domain.runs import HealthState
 
 #: How often entries are computed again from results that depend on other entries. Each iteration
@@ -55,7 +55,7 @@ def entries_of(namespec: str, rule: ProcessRule) -> list[str]:
 
     The program itself is left out, because an application's entries apply to all its programs.
     """
-    application = _application_of(namespec)
+    application = application_of(namespec)
     entries = (application + each if each.startswith(":") else each for each in rule.requires)
     return [entry for entry in entries if entry != namespec]
 
@@ -173,7 +173,7 @@ class Requirements:
 
     def add_dependent(self, namespec: str) -> bool:
         """Register the entries of a program; return whether it has any that were not known."""
-        application = _application_of(namespec)
+        application = application_of(namespec)
         entries = entries_of(namespec, self._program_rule(namespec))
         if not entries or namespec in self._entries.get(application, ()):
             return False
@@ -181,7 +181,7 @@ class Requirements:
         self._entries.setdefault(application, {})[namespec] = entries
         for entry in entries:
             self.dependents.setdefault(entry, []).append(namespec)
-            self.applications.add(_application_of(entry))
+            self.applications.add(application_of(entry))
 
         # Both are caches of what the entries imply.
         self._awaited.clear()
@@ -200,7 +200,7 @@ class Requirements:
         if program.slots.get(replica) is standing and program.importance == importance:
             return {}
 
-        application = _application_of(namespec)
+        application = application_of(namespec)
         entries = [entry for entry in (namespec, application) if entry in self.dependents]
         before = {entry: self.of(entry) for entry in entries}
 
@@ -221,7 +221,7 @@ class Requirements:
         """Remove a program from `_members`, before its standing or importance changes."""
         if (standing := program.standing) is None:
             return
-        groups = self._members[_application_of(namespec)]
+        groups = self._members[application_of(namespec)]
         del groups[program.importance, standing][namespec]
         if not groups[program.importance, standing]:
             del groups[program.importance, standing]
@@ -229,7 +229,7 @@ class Requirements:
     def _join_group(self, namespec: str, program: _Program) -> None:
         if (standing := program.standing) is None:
             return
-        groups = self._members.setdefault(_application_of(namespec), {})
+        groups = self._members.setdefault(application_of(namespec), {})
         groups.setdefault((program.importance, standing), {})[namespec] = None
 
     def of(self, entry: str) -> Standing:
@@ -275,13 +275,13 @@ class Requirements:
         return self._application_rule(application).stop_rank, self.depth(application)
 
     def _required_programs(self, namespec: str) -> Iterator[str]:
-        prefix = _application_of(namespec) + ":"
+        prefix = application_of(namespec) + ":"
         entries = entries_of(namespec, self._program_rule(namespec))
         return (entry for entry in entries if entry.startswith(prefix))
 
     def _required_applications(self, application: str) -> Iterator[str]:
         for entries in self._entries.get(application, {}).values():
-            yield from map(_application_of, entries)
+            yield from map(application_of, entries)
 
     def _is_expected(self, dependent: str, entry: str) -> bool:
         """Return whether an entry is about to be met without the dependent having to start first.
@@ -305,11 +305,11 @@ class Requirements:
 
     def _entries_ahead(self, entry: str) -> Iterator[str]:
         for name in self._ahead(entry):
-            yield from self._entries[_application_of(name)][name]
+            yield from self._entries[application_of(name)][name]
 
     def _ahead(self, entry: str) -> Iterator[str]:
         """Yield the dependents that are part of an entry, or come before it in a start sequence."""
-        application = _application_of(entry)
+        application = application_of(entry)
         rule = self._program_rule
         for name in self._entries.get(application, ()):
             if entry in (name, application) or rule(name).start_order < rule(entry).start_order:
@@ -340,7 +340,3 @@ def _reachable(start: str, step: Callable[[str], Iterable[str]]) -> set[str]:
         found |= new
         pending += new
     return found
-
-
-def _application_of(entry: str) -> str:
-    return entry.partition(":")[0]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from supvisors.domain.model import ProcessFacts, namespec
+from supvisors.domain.model import ProcessFacts, application_of, namespec
 from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.journal.records import CRASH_KIND, HistoryEntry
 from supvisors.journal.system_history import FETCHED_AFTER_MS
@@ -100,11 +100,6 @@ class Entry:
     def is_own(self) -> bool:
         """Whether it is about the agent or the HTTP server."""
         return self.application in OWN_GROUPS
-
-
-def application_of(name: str) -> str:
-    """Return the application of a namespec."""
-    return name.partition(":")[0]
 
 
 class IncidentKind(StrEnum):

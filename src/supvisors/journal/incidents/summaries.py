@@ -7,8 +7,9 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
+from supvisors.domain.model import application_of
 from supvisors.journal.incidents.grouping import command_text
-from supvisors.journal.incidents.model import EARLY_MS, Entry, Incident, Summary, application_of
+from supvisors.journal.incidents.model import EARLY_MS, Entry, Incident, Summary
 from supvisors.journal.incidents.model import IncidentKind as Kind
 
 NAMES_MAX: Final = 3

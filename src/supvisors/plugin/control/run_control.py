@@ -47,7 +47,12 @@ from supvisors.plugin.recovery.run_files import RunFiles
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.supervision import fence_guard
-from supvisors.supervision.descendants import Descendants, MainExit, may_end_descendants
+from supvisors.supervision.descendants import (
+    Descendants,
+    MainExit,
+    is_self_fenced,
+    may_end_descendants,
+)
 from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.conditions import Rejection
 from supvisors.supervision.runs.tracker import RunTracker
@@ -715,8 +720,7 @@ class RunControl:
             self._schedule_poll()
 
     def _is_self_fenced(self, namespec: str) -> bool:
-        run = self.tracker.run(namespec)
-        return bool(self.tracker.instruction(namespec).self_fence_s or (run and run.self_fence_s))
+        return is_self_fenced(self.tracker.instruction(namespec), self.tracker.run(namespec))
 
     def _record_family(self, hooks: ProcessHooks, *, is_unhealthy: bool = False) -> None:
         """Find a process's descendants before it is stopped, while it is still their ancestor."""
