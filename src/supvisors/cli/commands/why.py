@@ -57,7 +57,7 @@ def why(
 ) -> None:
     """Explain why an application or a program is in its current state.
 
-    The answer has a few lines: the state, its cause, what happens next, what you can do, and where
+    The output has a few lines: the state, its cause, what happens next, what you can do, and where
     the application would move if its host failed now.
 
     With --verbose or --json, each process is shown in turn: its rule, whether an operator has

@@ -1,11 +1,11 @@
-"""The short answer of `supvisors why`: the state, its cause, the next step and the failover."""
+"""The short output of `supvisors why`: the state, its cause, the next step and the failover."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from supvisors.api.results import ProcessBody, ProcessReasonBody, SlotBody
+from supvisors.api.results import ClusterProblemBody, ProcessBody, ProcessReasonBody, SlotBody
 from supvisors.cli.remote.names import namespec_of
 from supvisors.cli.show import causes
 from supvisors.cli.show.health import others_text, ready_text
@@ -13,7 +13,7 @@ from supvisors.cli.show.phrases import ago, listed, with_verb
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
-#: The answer explains at most this many processes, warnings, jobs and failing hosts each.
+#: The output explains at most this many processes, warnings, jobs and failing hosts each.
 LINES_MAX: Final = 2
 #: A prediction that takes longer, as in a very large cluster, gives way to the list of standbys.
 PREDICTION_TIMEOUT_S: Final = 3.0
@@ -66,7 +66,7 @@ class Explanation:
         self._name = self._application if self._is_application else listed(self._processes)
 
     def state(self) -> str:
-        """Return the first line of the answer, such as "shop is running on alpha."."""
+        """Return the first line of the output, such as "shop is running on alpha."."""
         is_cut_off = not self._status["master"] and not causes.are_switched_off(self._status)
         return (
             f"{self._state()}, as far as this host can see." if is_cut_off else f"{self._state()}."
@@ -87,7 +87,7 @@ class Explanation:
         return f"{self._name} is running{where}" if where else f"{self._name} is not running"
 
     def lines(self) -> Iterator[Line]:
-        """Yield the rest of the answer."""
+        """Yield the rest of the output."""
         masterless = causes.masterless_problem(self._status)
         if masterless is None:
             yield from self._own_lines()
@@ -131,39 +131,46 @@ class Explanation:
     def _cause_and_outlook(self) -> Iterator[Line]:
         problem = self._problem
         unsettled = self._unsettled()
-        if problem is None and not unsettled:
-            yield from self._last_change()
+
+        # Nothing is wrong, although something may be starting or was stopped on purpose.
+        if problem is None:
+            if unsettled:
+                yield from self._about_process(unsettled[0], unsettled[1:])
+            else:
+                yield from self._last_change()
             return
 
-        # A process that is the cause has the more precise text, except between two crashes.
-        root = problem["subject"].removeprefix("process:") if problem is not None else ""
-        is_loop = problem is not None and problem["cause"] == "crash_loop"
-        affected = {each["namespec"] for each in problem["processes"]} if problem else set()
+        # The states of the processes do not show the problem, for example between two crashes.
+        affected = {each["namespec"] for each in problem["processes"]}
         is_related = any(each["namespec"] in affected for each in unsettled)
-        if problem is not None and (is_loop or not is_related):
-            yield "Cause", causes.cause_of(self._status, problem)
-            if problem["cause"] in ("crash_loop", "unhealthy"):
-                yield "Cause", problem["processes"][0]["reason"]
-            if is_loop:
-                yield "Next", "it is started again after each crash"
-            if problem["hint"]:
-                yield "To do", problem["hint"]
-            elif root == f"{self._application}:*":
-                yield "To do", "see 'supvisors status' for the option, its file and its line"
+        if problem["cause"] == "crash_loop" or not is_related:
+            yield from self._about_problem(problem)
             return
 
-        unsettled.sort(
-            key=lambda each: (each["namespec"] != root, each["namespec"] not in affected)
+        # A process that is itself the cause has a more precise text than the problem.
+        root = problem["subject"].removeprefix("process:")
+        first, *others = sorted(
+            unsettled, key=lambda each: (each["namespec"] != root, each["namespec"] not in affected)
         )
-        first = unsettled[0]
-        only_waits = first["state"] == "waiting_for_dependency"
-        if problem is not None and (first["namespec"] != root or only_waits):
+        if first["namespec"] != root or first["state"] == "waiting_for_dependency":
             yield "Cause", causes.cause_of(self._status, problem)
-        yield from self._about_process(first, unsettled[1:])
+        yield from self._about_process(first, others)
 
         # The application recovers elsewhere, but only an operator can repair its host.
-        if problem is not None and problem["cause"] == "supervisord_died":
+        if problem["cause"] == "supervisord_died":
             yield "To do", problem["hint"]
+
+    def _about_problem(self, problem: ClusterProblemBody) -> Iterator[Line]:
+        yield "Cause", causes.cause_of(self._status, problem)
+        if problem["cause"] in ("crash_loop", "unhealthy"):
+            yield "Cause", problem["processes"][0]["reason"]
+        if problem["cause"] == "crash_loop":
+            yield "Next", "it is started again after each crash"
+
+        if problem["hint"]:
+            yield "To do", problem["hint"]
+        elif problem["subject"] == f"process:{self._application}:*":
+            yield "To do", "see 'supvisors status' for the option, its file and its line"
 
     def _unsettled(self) -> list[ProcessReasonBody]:
         """Return the processes that do not simply run, the likely cause of the others first."""

@@ -1,4 +1,4 @@
-"""Small phrases that the answers of `status` and `why` share."""
+"""Small phrases that `status` and `why` share."""
 
 from __future__ import annotations
 
