@@ -36,8 +36,10 @@ PROGRAM = (
 def report(score: Scorecard, sources: Mapping[str, Path], rounds: int) -> None:
     """Measure the checkouts in turn, and print the median of all rounds."""
     samples: dict[str, list[dict[str, float]]] = {name: [] for name in sources}
+    checkouts = list(sources.items())
     for _ in range(rounds):
-        for name, root in sources.items():
+        checkouts.reverse()  # so that a drift of the machine's speed favours neither
+        for name, root in checkouts:
             command = [f"{root}/.venv/bin/python", "-c", Path(__file__).read_text()]
             samples[name].append(json.loads(subprocess.check_output(command, cwd=root)))
     row("Measure", *sources)

@@ -44,7 +44,7 @@ def main(argv: list[str] | None = None) -> int:
         sources |= {"before": arguments.against.resolve()} if arguments.against else {}
         measures: dict[str, Callable[[], None]] = {
             "latency": lambda: latency.report(directory, samples=100 // divisor),
-            "events": lambda: events.report(score, sources, rounds=1 if arguments.quick else 5),
+            "events": lambda: events.report(score, sources, rounds=1 if arguments.quick else 12),
             "idle": lambda: idle.report(directory, seconds=30 // divisor),
             "checks": lambda: checks.report(score, directory, 1000 // divisor, 20 // divisor),
             "logs": lambda: log_viewer.report(score, seconds=20 // divisor),
