@@ -25,7 +25,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -148,6 +148,9 @@ fuzz-clients:  ## fuzz the decoders of the C++ client (SECONDS=600), then of the
 chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECONDS=600 SEED=1
 	@sh $(SETUP) net
 	$(BIN)/python -m tests.stress.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
+
+chaos-operator: $(DEV) setup-net setup-package  ## let a random operator work on the README's example (needs root): ACTIONS=150 SEED=1
+	$(BIN)/python -m tests.stress.chaos --actions $(or $(ACTIONS),150) --seed $(or $(SEED),1) $(ARGS)
 
 model:  ## model-check the replication of the table and the self-fencing permits (needs spin and a C compiler)
 	@sh tests/simulation/model/check.sh

@@ -43,6 +43,27 @@ jobs:
           name: ${{ matrix.target }}-logs
           path: build/test-logs
 
+  operator:
+    name: random operator
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # For each failure, the log has the operator's commands, and a command that repeats the seed.
+      - name: Run this week's seeds
+        run: |
+          week=$(($(date +%s) / (7 * 24 * 3600)))
+          make chaos-operator ACTIONS=300 SEED=$((week * 100))
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: operator-logs
+          path: build/operator
+
   simulator:
     name: new seeds (${{ matrix.world }})
     runs-on: ubuntu-24.04

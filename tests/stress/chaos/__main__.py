@@ -1,4 +1,7 @@
-"""Run storms against real hosts: `python -m tests.stress.chaos --seconds 600 --seed 7`."""
+"""Run storms against real hosts: `python -m tests.stress.chaos --seconds 600 --seed 7`.
+
+With `--actions`, a random operator works on the README's example instead.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,7 @@ from pathlib import Path
 from tests.stress.chaos.checks import Check
 from tests.stress.chaos.commands import RpcAction
 from tests.stress.chaos.faults import Kind
+from tests.stress.chaos.random_operator.session import run_sessions
 from tests.stress.chaos.storm import STABLE_S, Runner, Storm, Verdict, running_cluster
 from tests.stress.chaos.testbed import Engine, Layout
 from tests.stress.chaos.workload import DEADLINES
@@ -26,8 +30,11 @@ from tests.support.live.netkeys import NAMES
 def main() -> int:
     """Run storms until the time is up, and return 1 if a check failed."""
     args = _parse_arguments()
-    layout = Layout(NAMES[: args.hosts], args.engine, args.hostile)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the hosts are removed
+    if args.actions:
+        return int(run_sessions(args.seed, args.actions, is_old_release=args.old_release) > 0)
+
+    layout = Layout(NAMES[: args.hosts], args.engine, args.hostile)
     until_s = time.monotonic() + args.seconds
     numbers = itertools.count() if args.storm is None else itertools.repeat(args.storm)
     storms = (
@@ -107,7 +114,11 @@ def _parse_arguments() -> argparse.Namespace:
     add("--hostile", action="store_true", help="add a member that sends arbitrary messages")
     add("--faults", type=Kind, nargs="*", choices=list(Kind), default=list(Kind))
     add("--commands", type=RpcAction, nargs="*", choices=list(RpcAction), default=list(RpcAction))
+    add("--actions", type=int, help="instead of storms, run this many actions of a random operator")
+    add("--old-release", action="store_true", help="give the operator release 3.0.0b1")
     args = parser.parse_args()
+    if args.old_release and not args.actions:
+        parser.error("only the random operator supports --old-release: add --actions")
     if args.hostile and args.engine is not Engine.MESH:
         parser.error("the hostile member supports only the mesh: omit --hostile or --engine")
     if args.engine is not Engine.MESH and args.hosts < 4:

@@ -1,0 +1,110 @@
+"""The random operator's checks reject what must not happen, and accept what may."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from tests.stress.chaos.random_operator.actions import COMMANDS, LOADS, OTHERS
+from tests.stress.chaos.random_operator.cluster import HOSTS
+from tests.stress.chaos.random_operator.expectations import BrokenPromiseError, Expectations
+from tests.stress.chaos.random_operator.observer import Copy, are_forbidden_together
+from tests.stress.chaos.random_operator.releases import (
+    ADDRESSES,
+    UNMANAGED,
+    Quality,
+    edited,
+    first_release,
+)
+from tests.stress.chaos.random_operator.session import planned_rounds
+
+DAY_S = 86_400.0
+#: The first due time of the example's report, in a session that begins at `DAY_S`.
+DUE_S = DAY_S + 2.5 * 3600
+WEB = Copy("shop:web", "0", "alpha", 1)
+HEALTHY = {
+    *(
+        Copy(p.namespec, p.version, "alpha", 1)
+        for p in first_release().programs()
+        if not p.schedule
+    ),
+    *(Copy(UNMANAGED, "0", host, 1) for host in HOSTS),
+}
+
+
+@pytest.fixture
+def expected() -> Expectations:
+    return Expectations(first_release(), DAY_S)
+
+
+@pytest.mark.parametrize(
+    ("webs", "differences"),
+    [
+        ([WEB], []),
+        ([], ["shop:web runs on no host"]),
+        ([WEB, WEB._replace(host="beta")], ["shop:web runs on alpha, beta"]),
+        (
+            [WEB._replace(version="7")],
+            ["shop:web (version 7) on alpha is not of the last successful release"],
+        ),
+    ],
+)
+def test_service_must_run_once_with_the_last_successful_release(
+    expected: Expectations, webs: list[Copy], differences: list[str]
+) -> None:
+    assert list(expected.differences([*HEALTHY - {WEB}, *webs])) == differences
+
+
+def test_stopped_program_must_neither_run_nor_start_until_a_command(expected: Expectations) -> None:
+    expected.has_stopped(["shop:web"], DAY_S + 5)
+    assert list(expected.differences(HEALTHY)) == [f"{WEB} should be stopped"]
+    expected.check_stops([("shop:web", DAY_S + 4)])
+    with pytest.raises(BrokenPromiseError, match="stays stopped"):
+        expected.check_stops([("shop:web", DAY_S + 6)])
+
+    expected.may_start(["shop:web"])
+    assert not [*expected.differences(HEALTHY), *expected.differences(HEALTHY - {WEB})]
+    expected.has_started(["shop:web"])
+    assert list(expected.differences(HEALTHY - {WEB})) == ["shop:web runs on no host"]
+
+
+@pytest.mark.parametrize(
+    "runs_s",
+    [[DUE_S - 60], [DUE_S + 1, DUE_S + 30], [DUE_S + DAY_S + 60, DUE_S + DAY_S + 70]],
+    ids=["early", "twice", "two missed runs"],
+)
+def test_extra_run_of_a_job_needs_a_request(expected: Expectations, runs_s: list[float]) -> None:
+    runs = [("shop:report", each) for each in runs_s]
+    with pytest.raises(BrokenPromiseError, match="due or requested"):
+        expected.check_jobs(runs)
+
+    expected.requests_s["shop:report"].append(runs_s[-1] - 1)
+    expected.check_jobs(runs)
+
+
+def test_only_the_shop_and_its_address_must_never_overlap() -> None:
+    address = Copy("shop:floating_address", ADDRESSES[0], "alpha", 1)
+    renamed = address._replace(namespec="shop2:floating_address", host="beta")
+    unfenced = Copy("pool:pool_0", "0", "alpha", 1)
+    assert are_forbidden_together(WEB, WEB._replace(host="beta"))
+    assert are_forbidden_together(address, renamed)
+    assert not are_forbidden_together(unfenced, unfenced._replace(host="beta"))
+
+
+def test_seed_determines_its_rounds_and_a_shorter_run_repeats_their_beginning() -> None:
+    rounds = list(planned_rounds(1, 600))
+    shorter = list(planned_rounds(1, 20))
+    assert rounds[: len(shorter)] == shorter
+    assert {action for each in rounds for action in each.actions} == {*LOADS, *COMMANDS, *OTHERS}
+
+
+def test_any_series_of_edits_keeps_the_programs_that_the_actions_name() -> None:
+    rng = random.Random(1)
+    correct = first_release()
+    for number in range(1, 300):
+        release = edited(correct, number, rng)
+        namespecs = {each.namespec for each in release.programs()}
+        assert {f"{release.shop}:web", f"{release.pool}:{release.pool}_0"} <= namespecs
+        if release.quality is Quality.GOOD:
+            correct = release
