@@ -91,6 +91,14 @@ def test_restart_by_the_name_of_the_program_keeps_its_count(hosts: LiveCluster) 
     assert all(before[name] != pid for name, pid in after.items())
 
 
+def test_supervisorctl_start_of_the_group_skips_the_surplus(hosts: LiveCluster) -> None:
+    cli(hosts, "scale shop:worker 2")
+    before = pids(hosts)
+    done = hosts.by_name["alpha"].run_ctl("start", "shop:*")
+    assert done.returncode == 0, done.stdout
+    assert pids(hosts) == before
+
+
 def test_bad_input_is_rejected_with_the_fix(hosts: LiveCluster) -> None:
     api = hosts.by_name["beta"].rpc().supvisors
     api.scale("shop:worker", 2)

@@ -60,8 +60,12 @@ class FailoverPolicy:
         )
 
     def is_skipped_by_group_start(self, namespec: str) -> bool:
-        """Return whether the start of a group skips a program, which every host would repeat."""
+        """Return whether the start of a group skips one of its programs."""
         instruction = self._conditions.instruction(namespec)
+
+        # A deployment script starts `workers:*`, and must not fail after a `supvisors scale`.
+        if instruction.surplus_of:
+            return True
         if instruction.is_scheduled:
             return False  # its start only resumes the schedule
 
@@ -79,6 +83,8 @@ class FailoverPolicy:
             held = [each.is_held for each in group if each.keeps_running]
             if held and all(held):
                 return False  # an init job must precede the services that this command starts
+
+        # A script that runs on every host would repeat a one-shot program for each of them.
         return bool(instruction.assigned_to) and self.is_placed_by_master(namespec)
 
     def stopping_host(self, namespec: str) -> str:
