@@ -169,6 +169,20 @@ def test_supervisorctl_update_starts_a_paused_program_without_a_master(scenario:
     assert scenario.running_on(DB) == ["gamma"]
 
 
+def test_pause_of_a_removed_application_ends_with_its_hint(scenario: Scenario) -> None:
+    start(scenario)
+    api = scenario.supvisors("alpha")
+    api.pause("shop")
+    api.stop_application("shop")
+    for host in scenario.hosts.names:
+        scenario.supervisor(host).removeProcessGroup("shop")
+    scenario.wait(lambda: "shop" not in str(api.get_all_applications_info()), "shop is gone")
+
+    assert "'supvisors resume shop'" in warnings(scenario, "alpha")
+    api.resume("shop")
+    assert "'supvisors resume shop'" not in warnings(scenario, "alpha")
+
+
 def test_supervisorctl_shutdown_warns_if_it_takes_the_quorum_away(scenario: Scenario) -> None:
     start(scenario)
 

@@ -8,6 +8,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request
+from supvisors.domain.notice import APPLICATION_PAUSED
 
 REASON_LENGTH_MAX: Final = 200
 
@@ -41,8 +42,12 @@ def resume(context: CommandContext, applications: str, confirm_off: str) -> Defe
 def _names(context: CommandContext, applications: str) -> tuple[str, ...]:
     """Return the names in a list, after checking that they exist. An empty result means all."""
     names = tuple(dict.fromkeys(name.removesuffix(":*") for name in applications.split()))
+
+    # A pause and its warning outlast an application that is removed or renamed meanwhile.
+    paused = {each.subject for each in context.view.notices if each.code == APPLICATION_PAUSED}
     for name in names:
-        lookup.application(context.view, name)
+        if f"application:{name}" not in paused:
+            lookup.application(context.view, name)
     return names
 
 
