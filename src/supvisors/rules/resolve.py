@@ -74,6 +74,11 @@ def _application(
         inherited.update(has_failover=True, infers_required=True, addresses=rule.addresses)
     elif rule.is_colocated:
         imposed["addresses"] = rule.addresses
+
+    # A mistyped value has its own error. The advice to add `failover` for a job would mislead.
+    if "failover" in declaration.lines:
+        inherited["has_failover"] = True
+
     programs = tuple(
         Program(
             program.name,

@@ -18,7 +18,7 @@ from supvisors.domain.model import (
 )
 from supvisors.rules.document import parse_root, schema_errors
 from supvisors.rules.table import ADDRESS_LIST, APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
-from tests.support.rules.harness import FILE, book, in_application, in_program
+from tests.support.rules.harness import FILE, book, errors_of, in_application, in_program
 
 #: element, text, field of the rule, value
 OF_A_PROGRAM = [
@@ -169,6 +169,16 @@ def test_parser_and_schema_reject_the_same_values(element: str, text: str) -> No
             rows[element].kind.read(text.strip(" \t\r\n"))
     if text != "alpha\u3000beta":
         assert schema_errors(root) != ()
+
+
+@pytest.mark.parametrize(
+    ("failover", "problem"),
+    [("", "needs failover"), ("<failover>togther</failover>", "not an allowed value")],
+)
+def test_job_with_missing_or_mistyped_failover_has_one_error(failover: str, problem: str) -> None:
+    job = '<program name="report"><schedule>0 4 * * *</schedule></program>'
+    (error,) = errors_of(in_application(failover + job))
+    assert problem in error
 
 
 def test_stop_sequence_defaults_to_start_sequence() -> None:
