@@ -70,7 +70,13 @@ class Operator:
         self._expect_update()
 
         status = self.cluster.run(self._any_host(), UPDATE).status
-        if len(files) > 1 or self.concurrent:
+        if self.concurrent:
+            return
+
+        # Some hosts have kept the previous file. They must not serve it without a warning.
+        if len(files) > 1:
+            if status == 0 and len(before) == 1 and files == {*before, expected.correct}:
+                expected.superseded = before
             return
 
         # Without a running web server, nothing shows that a release is broken.
@@ -202,8 +208,14 @@ class Operator:
     def _start_with_script(self, name: str, script: str) -> None:
         programs = self.expected.named(name)
         self.expected.may_start(programs)
-        if self._run_on(self._some_hosts(), script) and not self.concurrent:
+        has_succeeded = self._run_on(self._some_hosts(), script)
+        if has_succeeded and not self.concurrent:
             self.expected.has_started(programs)
+
+        # Under plain Supervisor, the start of a working group succeeds on every host that has it.
+        is_group = name == "all" or name.endswith(":*")
+        if is_group and self.expected.is_calm and self.expected.loaded == {self.expected.correct}:
+            self._require(has_succeeded, f"'{script}' has failed")
 
     def signal(self) -> None:
         name = self._any_name(suffix=":*")

@@ -122,9 +122,10 @@ class ShopCluster:
         lines = (self._directory / "shared/jobs").read_text().splitlines()
         return [(namespec, float(time_s)) for namespec, time_s in map(str.split, lines)]
 
-    def is_progressing(self, host: str) -> bool:
-        """Return whether a host shows work in progress. This only decides how long to wait."""
-        return status_of(self._hosts[host]).get("cluster_health") == "Progressing"
+    def seems_settled(self, host: str) -> bool:
+        """Return whether a host shows no warning and no work. It only decides how long to wait."""
+        status = status_of(self._hosts[host])
+        return bool(status) and not status["warnings"] and status["cluster_health"] != "Progressing"
 
     def wait_for_agent(self, host: str) -> None:
         what = f"a response from the agent on {host}"

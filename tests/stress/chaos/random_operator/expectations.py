@@ -53,6 +53,7 @@ class Expectations:
         correct: the latest good release.
         files: the release in each host's file.
         loaded: the last successful release, and those that a host may have loaded since.
+        superseded: those of `loaded` that remain only on hosts that have missed an update.
         stopped_s: for each program that must not run, since when.
         undecided: the programs that may run or not.
         pool_sizes: for each pool, the numbers of processes that it may be scaled to.
@@ -66,6 +67,7 @@ class Expectations:
         self.correct = first
         self.files = dict.fromkeys(HOSTS, first)
         self.loaded = {first}
+        self.superseded: set[Release] = set()
         self.stopped_s: dict[str, float] = {}
         self.undecided: set[str] = set()
         self.pool_sizes: dict[str, set[int]] = defaultdict(lambda: {POOL_SIZE})
@@ -112,6 +114,7 @@ class Expectations:
 
     def has_deployed(self, release: Release) -> None:
         self.loaded = {release}
+        self.superseded = set()
 
         # The cluster may forget the stop of a program that no host defines.
         self.may_start(self.stopped_s.keys() - self._certainly_defined())
@@ -134,6 +137,10 @@ class Expectations:
             if not (lacks_redis or may_be_surplus or self.schedules(namespec)):
                 found.add(namespec)
         return found
+
+    def servable(self) -> set[Release]:
+        """Return the releases with which the shop may serve while `status --check` passes."""
+        return self.loaded - self.superseded
 
     def must_serve(self) -> bool:
         """Return whether a client must reach the shop, under whichever name it runs."""

@@ -43,6 +43,7 @@ class Inspector:
         self._expected = expected
         self._rng = random.Random(0)
         self._redis: set[Copy] = set()
+        self._failed_hints: set[str] = set()
 
     def check_history(self) -> None:
         """Check the starts so far. Call this before every action, which may allow more."""
@@ -62,6 +63,7 @@ class Inspector:
 
     def inspect(self) -> None:
         """Return when `status --check` passes and is right, after any repairs that this needs."""
+        self._failed_hints.clear()
         warnings = ""
         for wait_s in REPAIR_WAITS_S:
             if warnings:
@@ -93,7 +95,7 @@ class Inspector:
 
         with self._cluster.switched_off(host):
             if not self._happens(self._serving_host):
-                raise BrokenPromiseError(Promise.FAILOVER, f"no host has replaced {host}")
+                raise BrokenPromiseError(Promise.FAILOVER, f"no other host serves {host}'s release")
             if not self._happens(has_alerted):
                 raise BrokenPromiseError(Promise.ALERTS, f"no alert for the power cut of {host}")
 
@@ -120,24 +122,24 @@ class Inspector:
     def _lasting_warnings(self, wait_s: float) -> str:
         """Return '' as soon as the check passes rightly, or its output if it fails after a time."""
         began_s = time.monotonic()
-        warned_s = began_s
         host = self._rng.choice(HOSTS)
         while True:
             before = self._cluster.observer.copies()
             pause(POLL_S)
             self.check_history()
-            result = self._cluster.query(host, "supvisors status --check")
-            if result.status != 0:
-                warned_s = time.monotonic()
-                if warned_s > began_s + wait_s:
-                    return result.output.strip() or f"exit status {result.status}"
+            differences = list(self._differences(host, before))
+            waited_s = time.monotonic() - began_s
+            if differences and waited_s < wait_s:
                 continue
 
-            # The check also passes during a start or an update, so give those time to end.
-            differences = list(self._differences(host, before))
+            result = self._cluster.query(host, "supvisors status --check")
+            if result.status != 0:
+                return result.output.strip() or f"exit status {result.status}"
             if not differences:
                 return ""
-            if time.monotonic() > warned_s + RECOVERY_S:
+
+            # The check also passes during a start or an update, so give those time to end.
+            if waited_s > wait_s + RECOVERY_S:
                 raise BrokenPromiseError(Promise.CHECK, "; ".join(differences))
 
     def _differences(self, host: str, before: set[Copy]) -> Iterator[str]:
@@ -145,14 +147,14 @@ class Inspector:
         yield from self._expected.differences(copies)
         yield from (f"{copy} has just started or ended" for copy in copies ^ before)
         if self._expected.must_serve() and not self._serving_host():
-            yield "the shop accepts no order"
-        if self._cluster.is_progressing(host):
+            yield "the shop accepts no order with the last successful release"
+        if not self._cluster.seems_settled(host):
             yield "a start, a stop or an update does not end"
 
     def _serving_host(self) -> str:
-        """Return the host that accepts orders at the address of a loaded release, or ''."""
+        """Return the host that accepts orders with an expected release, or ''."""
         copies = self._cluster.observer.copies()
-        for release in self._expected.loaded:
+        for release in self._expected.servable():
             web = next(each for each in release.programs() if each.namespec.endswith(":web"))
             for copy in copies:
                 is_of_release = (copy.namespec, copy.version) == (web.namespec, web.version)
@@ -196,5 +198,11 @@ class Inspector:
             expected.may_redis_restart |= any(each.endswith(":redis") for each in programs)
 
         result = self._cluster.run(host, command.replace("HOST", host))
-        if result.status == 0 and subcommand in ("start", "restart"):
+
+        # A hint can fail once, because it needs another repair first or has just become obsolete.
+        if result.status != 0 and command in self._failed_hints:
+            raise BrokenPromiseError(Promise.REPAIR, f"'{command}' keeps failing: {result.output}")
+        if result.status != 0:
+            self._failed_hints.add(command)
+        elif subcommand in ("start", "restart"):
             expected.has_started(programs)

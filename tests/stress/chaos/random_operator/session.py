@@ -141,7 +141,10 @@ class Session:
             self._cluster.wait_for_agent(host)
         if planned.is_inspected:
             self._inspector.inspect()
-        if planned.has_power_cut:
+
+        # Always try a failover if the check passes although a host has just missed an update.
+        has_missed = planned.is_inspected and planned.has_edit and self._expected.superseded
+        if planned.has_power_cut or has_missed:
             self._inspector.cut_power()
 
     def _operator(self, concurrent: Action | None = None) -> Operator:
