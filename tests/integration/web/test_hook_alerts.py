@@ -78,6 +78,7 @@ class Hosts:
         side: str = "abc",
         alarm: str = "HEALTHY",
         notices: Sequence[Notice] = (),
+        only_on: str = "abc",
         **fields: Any,
     ) -> None:
         """Let the hosts of one side see a state. The first is the master, unless it is alone."""
@@ -91,7 +92,9 @@ class Hosts:
             self.now_ms += 1000
             for name in side:
                 cluster = self.clusters[name]
-                cluster.apply(AlarmStatus("shop", AlarmState[alarm]))
+                cluster.apply(
+                    AlarmStatus("shop", AlarmState[alarm if name in only_on else "HEALTHY"])
+                )
                 for peer in "abc":
                     state = AddressState.RUNNING if peer in side else AddressState.SILENT
                     seen_ms = self.now_ms if peer in side else cluster.addresses[peer].local_time_ms
@@ -328,3 +331,29 @@ def test_alarm_names_its_cause_if_the_problem_ends_just_before_the_message() -> 
     hosts.run(1, problems=[CRASH])
     hosts.run(1, alarm="DOWN")
     assert [each.text for each in hosts.sent] == ["shop is down: web is down. It exited"]
+
+
+@pytest.mark.parametrize("is_open", [False, True])
+def test_alarm_that_outlasts_its_cause_is_not_left_to_a_master_without_it(is_open: bool) -> None:
+    hosts = Hosts()
+    hosts.run(5, "ba", "DOWN")
+    if not is_open:
+        hosts.run(1, "ba")
+
+    # Both hosts reload. Only b's agent has the alarm, which lasts until the start is complete.
+    hosts.saved["a"] = HookState()
+    hosts.restart("a")
+    hosts.restart("b")
+    hosts.run(20, "ab", "DOWN", only_on="b", application_health={"shop": "Progressing"})
+    hosts.run(60, "ab")
+    assert hosts.states == "DOWN HEALTHY"
+
+
+def test_alarm_that_ends_just_after_an_election_is_not_left_to_a_master_without_it() -> None:
+    hosts = Hosts()
+    hosts.run(20, "b", "DOWN")
+    hosts.restart("b")
+    hosts.run(10, "b", "DOWN")
+    hosts.run(1, "ab", "DOWN", only_on="b")
+    hosts.run(60, "ab")
+    assert hosts.states == "DOWN HEALTHY"

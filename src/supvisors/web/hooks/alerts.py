@@ -152,12 +152,19 @@ class AlertWatch:
     ) -> Iterator[Notification]:
         """Update the records, and yield the notifications that this host must send."""
         current = dict(self._conditions(summary, paused))
+        is_following = conditions.sees_cluster(summary) and notifier != summary.address
+        has_joined = is_following and not conditions.sees_cluster(self._previous_summary)
         self._previous_summary = summary
+
         before = self._observed
         self._observed = {}
         for key, condition in current.items():
             state, since_ms = before.get(key, (None, now_ms))
             since_ms = min(since_ms, now_ms) if state == condition.state else now_ms
+
+            # An alert is left only to a master that has had the time to see its problem too.
+            if has_joined and key in self._alerts and self._alerts[key].is_own:
+                since_ms = now_ms
             self._observed[key] = condition.state, since_ms
         if not notifier:
             return
@@ -198,7 +205,8 @@ class AlertWatch:
             if condition.state != alert.state and is_notifier:
                 alert.is_known_to_all = False
 
-            is_settled = condition.state == alert.state and condition.is_shared
+            is_shared = condition.is_shared and not condition.is_recovering
+            is_settled = condition.state == alert.state and is_shared
             is_delivered = not (self.has_backlog or alert.is_provisional)
             since_ms = max(begin_ms, self._observed[key][1])
             if is_settled and is_delivered and since_ms + RECORDING_MS < end_ms:
@@ -263,6 +271,10 @@ class AlertWatch:
         if not alert.is_own:
             if condition.is_shared:
                 self._update(now_ms, key, condition)
+            return False
+
+        # The master may not have this alarm, and would then never end it.
+        if condition.is_recovering:
             return False
 
         # After a partition, this host needs a moment to see what the master sees.

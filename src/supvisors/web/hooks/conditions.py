@@ -47,6 +47,8 @@ class Condition(NamedTuple):
     Attributes:
         is_shared: every host sees it. A clock skew, for example, depends on the observer.
         failed_process: for an alarm that a failing process has caused, the subject of that process.
+        is_recovering: the alarm lasts only because its application is not Healthy yet. A host
+            that has missed the failure, for example during its own restart, has no such alarm.
     """
 
     state: str
@@ -54,6 +56,7 @@ class Condition(NamedTuple):
     application: str = ""
     is_shared: bool = True
     failed_process: str = ""
+    is_recovering: bool = False
 
 
 def application_of(warning: WarningBody) -> str:
@@ -166,7 +169,11 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluste
     text = f"{name} is {alarm.state.name.lower()}"
     if causes:
         text += f": {'; '.join(causes)}"
-    return Condition(alarm.state.name, text, name, failed_process=failed_process)
+
+    is_recovering = summary.application_health.get(name) in ("Progressing", "Healthy")
+    return Condition(
+        alarm.state.name, text, name, failed_process=failed_process, is_recovering=is_recovering
+    )
 
 
 def _processes_of(application: str, problem: Mapping[str, Any]) -> list[Mapping[str, Any]]:
