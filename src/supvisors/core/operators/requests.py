@@ -777,8 +777,17 @@ class Requests:
         """Reject a start if an entry of `requires` is down, and the request does not start it."""
         requirements = self._control_loop.requirements
         keys = {key for record in records if record.generation for key in self._keys_of(record)}
-        slots = (self._slots.slot(key, records) for key in sorted(keys))
+        slots = [self._slots.slot(key, records) for key in sorted(keys)]
         started = {slot.namespec: slot for slot in slots if _is_started_at(slot, timestamp)}
+
+        # During the stop of an application, its database runs until the web server has stopped.
+        # A start then cancels the database's stop, and needs no new run of it.
+        provided = set(started)
+        for slot in slots:
+            was_stopped = self._desired.of_slot(slot.namespec, slot.replica).is_stopped
+            if was_stopped and slot.active_run is not None and not slot.desired.is_unwanted:
+                provided.add(slot.namespec)
+
         for name, slot in started.items():
             for entry in entries_of(name, slot.rule):
                 if requirements.index.of(entry) is not Standing.DOWN:
@@ -786,7 +795,7 @@ class Requests:
                 if any(entry not in rules.requires for rules in slot.other_rules.values()):
                     continue  # it may start on a host whose release does not need the entry
                 down = set(requirements.index.deciding(entry))
-                if not down or not down <= started.keys():
+                if not down or not down <= provided:
                     text = rejections.unmet_requirement(name, entry, requirements.describe(entry))
                     raise RequestRejectedError("FAILED", text)
 

@@ -182,6 +182,19 @@ def test_accepts_a_start_that_also_starts_the_entry() -> None:
     assert response.fault == ""
 
 
+def test_accepts_a_start_that_cancels_the_pending_stop_of_the_entry() -> None:
+    cluster = ManagedCluster({"shop:db": service(), "shop:web": service(":db", sequence=2)})
+    cluster.run_for(2)
+    cluster.ask_master("stop_application", "shop")
+    assert cluster.pending() == ["stop shop:web at beta"]
+
+    request = cluster.ask_master("start_application", "shop")
+    assert cluster.run_for(2) == ["stop shop:web at beta", "start shop:web at beta"]
+    response = cluster.response(request)
+    assert response is not None
+    assert response.fault == ""
+
+
 def test_entry_behind_its_dependent_in_another_application_causes_no_deadlock() -> None:
     rules = {
         "shop:web": service("lab:probe"),
