@@ -9,8 +9,16 @@ from tests.support.checker.history import NEVER, Action
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
+from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
+
+
+def stop_manually(world: World, host: str, *, at_s: float) -> None:
+    def stop() -> None:
+        world.hosts[host].when_awake(lambda supervisord: supervisord.stop_manually(("shop", "db")))
+
+    world.scheduler.schedule(at_s, stop)
 
 
 @pytest.mark.parametrize("is_started_again", [False, True])
@@ -29,14 +37,20 @@ def test_stop_of_the_replacement_holds_until_the_next_start(
         faults=(Fault(10.0, "cut off", (first,), 60.0),),
         commands=((60.0, first, Action.RESTART, "shop:db"),) if is_started_again else (),
     ).world()
-
-    def stop() -> None:
-        world.hosts[second].when_awake(lambda host: host.stop_manually(("shop", "db")))
-
-    world.scheduler.schedule(50.0, stop)
+    stop_manually(world, second, at_s=50.0)
     outcome = run_world(world)
 
     runs = world.history.runs
     assert [run.host for run in runs[:2]] == [first, second]
     assert sum(run.end_s == NEVER for run in runs) == int(is_started_again)
     assert not outcome.failures, outcome
+
+
+def test_stop_of_one_run_of_a_job_does_not_suspend_its_schedule() -> None:
+    rule = ProcessRule(schedule="* * * * *", has_failover=True)
+    faults = (Fault(10.0, "cut off", ("alpha",), 120.0),)
+    world = Scenario(rules={"shop:db": rule}, faults=faults, hosts=2, lasts_s=240.0).world()
+    stop_manually(world, "beta", at_s=125.0)
+    stop_manually(world, "alpha", at_s=170.0)
+    run_world(world)
+    assert any(run.start_s > 170.0 for run in world.history.runs)

@@ -33,6 +33,10 @@ def missed_stop(
     if stopped is None or not is_stopped_by_operator(before, stopped):
         return None
 
+    # `supervisorctl stop` ends one run of a job, whereas a stop record would suspend its schedule.
+    if before.rule.schedule:
+        return None
+
     own_run = own_report.run
     if own_run is None or own_run.phase is not Phase.STOPPED_LOCALLY:
         return None
