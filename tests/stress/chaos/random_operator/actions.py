@@ -73,24 +73,26 @@ class Operator:
         if self.concurrent:
             return
 
+        # In a cluster that was working, a failed update has been reverted.
+        if status != 0 and expected.is_calm:
+            expected.loaded = before
+
         # Some hosts have kept the previous file. They must not serve it without a warning.
         if len(files) > 1:
-            if status == 0 and len(before) == 1 and files == {*before, expected.correct}:
+            is_one_behind = len(before) == 1 and files == {*before, expected.correct}
+            if status == 0 and is_one_behind:
                 expected.superseded = before
             return
 
         # Without a running web server, nothing shows that a release is broken.
         (release,) = files
-        is_good = release.quality is Quality.GOOD
         if expected.is_calm and was_serving and release not in before:
+            is_good = release.quality is Quality.GOOD
             self._require(is_good == (status == 0), f"a {release.quality} release gave {status}")
-            expected.loaded = before
 
         if status == 0:
             expected.has_deployed(release)
-            defined = {(each.namespec, each.version) for each in release.programs()}
-            for copy in self.cluster.observer.copies():
-                self._require((copy.namespec, copy.version) in defined, f"{copy} was not updated")
+            self._require_files_in_use(HOSTS)
 
     def interrupted_update(self) -> None:
         self._expect_update()
@@ -101,7 +103,9 @@ class Operator:
     def supervisorctl_update(self) -> None:
         hosts = self._some_hosts()
         self._expect_load(hosts)
-        if not self._run_on(hosts, "supervisorctl update"):
+        if self._run_on(hosts, "supervisorctl update"):
+            self._require_files_in_use(hosts if self.expected.is_calm else ())
+        else:
             # See "An interrupted `supervisorctl update`" in docs/known-issues.md.
             self.expected.may_stop(self.expected.named("all"))
 
@@ -116,6 +120,14 @@ class Operator:
         self._expect_load([host])
         with self.cluster.switched_off(host, is_orderly=True):
             pause(self.rng.uniform(0, 5))
+
+    def _require_files_in_use(self, hosts: Sequence[str]) -> None:
+        for copy in self.cluster.observer.copies():
+            if copy.host in hosts:
+                defined = {
+                    (p.namespec, p.version) for p in self.expected.files[copy.host].programs()
+                }
+                self._require((copy.namespec, copy.version) in defined, f"{copy} was not updated")
 
     def _expect_update(self) -> None:
         """`cluster update` restarts Redis only if its section or the name of its group changes."""
@@ -165,7 +177,8 @@ class Operator:
             return False
 
         self.expected.has_started(programs)
-        missing = programs & self.expected.must_run() - {c.namespec for c in self._copies(programs)}
+        running = {copy.namespec for copy in self._copies(programs)}
+        missing = (programs & self.expected.must_run()) - running
         self._require(not (missing and self.expected.is_calm), f"{sorted(missing)} did not start")
         return True
 
@@ -194,7 +207,7 @@ class Operator:
 
     def supervisorctl_start(self) -> None:
         name = self._any_name(suffix=":*")
-        self._start_with_script(name, f"supervisorctl start {name}")
+        self._start_with_script(self._some_hosts(), name, f"supervisorctl start {name}")
 
     def supervisorctl_restart(self) -> None:
         name = self._any_name(suffix=":*") if self.rng.random() < 0.85 else "all"
@@ -202,13 +215,17 @@ class Operator:
             f"supervisorctl restart {name}",
             f"supervisorctl stop {name}; sleep 2; supervisorctl start {name}",
         ]
-        self._expect_stop(name)
-        self._start_with_script(name, self.rng.choice(scripts))
+        script = self.rng.choice(scripts)
+        hosts = self._some_hosts()
+        programs = self._expect_stop(name)
+        old = {copy for copy in self._copies(programs) if copy.host in hosts}
+        if self._start_with_script(hosts, name, script) and self.expected.is_calm:
+            self._require(old.isdisjoint(self._copies(programs)), f"{name} was not restarted")
 
-    def _start_with_script(self, name: str, script: str) -> None:
+    def _start_with_script(self, hosts: Sequence[str], name: str, script: str) -> bool:
         programs = self.expected.named(name)
         self.expected.may_start(programs)
-        has_succeeded = self._run_on(self._some_hosts(), script)
+        has_succeeded = self._run_on(hosts, script)
         if has_succeeded and not self.concurrent:
             self.expected.has_started(programs)
 
@@ -216,6 +233,7 @@ class Operator:
         is_group = name == "all" or name.endswith(":*")
         if is_group and self.expected.is_calm and self.expected.loaded == {self.expected.correct}:
             self._require(has_succeeded, f"'{script}' has failed")
+        return has_succeeded
 
     def signal(self) -> None:
         name = self._any_name(suffix=":*")
@@ -284,14 +302,16 @@ class Operator:
     def pause(self) -> None:
         """Begin a pause. The next inspection ends it, by following the hint of its warning."""
         name = self.rng.choice(["", self.expected.correct.shop])
-        self._supvisors(f"pause {name}")
+        if self._supvisors(f"pause {name}"):
+            check = self.cluster.query(self._any_host(), "supvisors status --check")
+            self._require(check.status != 0, "nothing warns about the pause")
 
     def backup(self) -> None:
-        self._supvisors("cluster backup /srv/shared/backup.json")
+        self._succeed_if_calm("cluster backup /srv/shared/backup.json")
 
     def restore(self) -> None:
         """Restore the last backup, which must change nothing, because the cluster is newer."""
-        self._supvisors("cluster restore --yes /srv/shared/backup.json")
+        self._succeed_if_calm("cluster restore --yes /srv/shared/backup.json")
 
     def fault(self) -> None:
         fault, *_ = host_faults(self.rng.getrandbits(32), 0, HOSTS, FAULT_KINDS)
@@ -321,6 +341,10 @@ class Operator:
 
     def _supvisors(self, arguments: str) -> bool:
         return self.cluster.run(self._any_host(), f"supvisors {arguments}").status == 0
+
+    def _succeed_if_calm(self, arguments: str) -> None:
+        has_succeeded = self._supvisors(arguments)
+        self._require(has_succeeded or not self.expected.is_calm, f"'{arguments}' has failed")
 
     def _run_on(self, hosts: Sequence[str], command: str) -> bool:
         """Run a command on some hosts, at once or in turn, and return whether all succeeded."""

@@ -123,7 +123,7 @@ class ShopCluster:
         return [(namespec, float(time_s)) for namespec, time_s in map(str.split, lines)]
 
     def seems_settled(self, host: str) -> bool:
-        """Return whether a host shows no warning and no work. It only decides how long to wait."""
+        """Return whether a host shows neither a warning nor work in progress."""
         status = status_of(self._hosts[host])
         return bool(status) and not status["warnings"] and status["cluster_health"] != "Progressing"
 

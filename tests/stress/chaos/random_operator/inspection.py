@@ -22,6 +22,8 @@ from tests.support.live.cluster import pause
 POLL_S: Final = 2.0
 #: Starts and failovers are complete within this time. It includes the longest back-off, 30 s.
 RECOVERY_S: Final = 60.0
+#: Within this time, the cluster must show a warning or work in progress if something is wrong.
+NOTICE_S: Final = 20.0
 #: The operator waits this long before each attempt to repair, and after the last one. Some
 #: warnings are shown for a minute after their cause.
 REPAIR_WAITS_S: Final = (5.0, 10.0, 30.0, 90.0)
@@ -77,6 +79,7 @@ class Inspector:
         self.check_history()
         copies = self._cluster.observer.copies()
         self._redis = {each for each in copies if each.namespec.endswith(":redis")}
+        self._expected.has_started(each.namespec for each in copies)  # whatever was undecided
         self._expected.may_redis_restart = False
         self._expected.is_calm = True
 
@@ -91,7 +94,8 @@ class Inspector:
         self._expected.is_calm = False
 
         def has_alerted() -> bool:
-            return any(not each.is_end for each in self._cluster.pager.since(began_s))
+            messages = self._cluster.pager.since(began_s)
+            return any(host in each.text and not each.is_end for each in messages)
 
         with self._cluster.switched_off(host):
             if not self._happens(self._serving_host):
@@ -122,14 +126,20 @@ class Inspector:
     def _lasting_warnings(self, wait_s: float) -> str:
         """Return '' as soon as the check passes rightly, or its output if it fails after a time."""
         began_s = time.monotonic()
+        unsettled_s = began_s
         host = self._rng.choice(HOSTS)
         while True:
             before = self._cluster.observer.copies()
             pause(POLL_S)
             self.check_history()
-            differences = list(self._differences(host, before))
+            differences = list(self._differences(before))
+            if not self._cluster.seems_settled(host):
+                differences.append("a start, a stop or an update does not end")
+                unsettled_s = time.monotonic()
+
             waited_s = time.monotonic() - began_s
-            if differences and waited_s < wait_s:
+            is_unnoticed = time.monotonic() > unsettled_s + NOTICE_S
+            if differences and waited_s < wait_s and not is_unnoticed:
                 continue
 
             result = self._cluster.query(host, "supvisors status --check")
@@ -139,17 +149,15 @@ class Inspector:
                 return ""
 
             # The check also passes during a start or an update, so give those time to end.
-            if waited_s > wait_s + RECOVERY_S:
+            if is_unnoticed or waited_s > wait_s + RECOVERY_S:
                 raise BrokenPromiseError(Promise.CHECK, "; ".join(differences))
 
-    def _differences(self, host: str, before: set[Copy]) -> Iterator[str]:
+    def _differences(self, before: set[Copy]) -> Iterator[str]:
         copies = self._cluster.observer.copies()
         yield from self._expected.differences(copies)
         yield from (f"{copy} has just started or ended" for copy in copies ^ before)
         if self._expected.must_serve() and not self._serving_host():
             yield "the shop accepts no order with the last successful release"
-        if not self._cluster.seems_settled(host):
-            yield "a start, a stop or an update does not end"
 
     def _serving_host(self) -> str:
         """Return the host that accepts orders with an expected release, or ''."""

@@ -107,10 +107,11 @@ class Session:
                     self._play(each, colleague)
                 self._inspector.inspect()
                 self._inspector.check_end_of_alerts()
-            except AssertionError as error:
-                self._cluster.comment(f"FAILED: {str(error).splitlines()[0]}")
+            except (AssertionError, OSError, subprocess.SubprocessError) as error:
+                failure = str(error) or repr(error)
+                self._cluster.comment(f"FAILED: {failure.splitlines()[0]}")
                 self._cluster.save_logs()
-                return str(error)
+                return failure
         return ""
 
     def _deploy(self) -> None:
