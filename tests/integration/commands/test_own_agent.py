@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import sys
 from pathlib import Path
 from xmlrpc.client import Fault
 
@@ -65,7 +66,9 @@ def test_start_command_shows_why_the_agent_failed_to_start(host: LiveHost) -> No
 
 
 def test_start_is_accepted_while_the_agent_waits_for_a_retry(host: LiveHost) -> None:
-    host.write("", f"event_port = {host.event_port}\nrules_file = %(here)s/missing.xml\n")
+    # On a busy machine, the agent needs more than the default `startsecs` to find the error.
+    agent = f"[program:supvisors]\ncommand = {sys.executable} -P -m supvisors.agent\nstartsecs = 60"
+    host.write(agent, f"event_port = {host.event_port}\nrules_file = %(here)s/missing.xml\n")
     host.start(ready=False)
     host.wait_state(AGENT, "BACKOFF")
     # During an attempt, the command correctly reports that the agent is running.

@@ -36,8 +36,10 @@ Subscriber = tuple[zmq.Context[Any], zmq.Socket[Any]]
 #: The default timeout of every wait. It is generous because the machine may be busy.
 TIMEOUT_S = 120.0
 
-#: A fence guard outlives its supervisord until it finds that its programs have been reaped.
-GUARD_EXIT_TIMEOUT_S = 10.0
+#: How long the clean-up waits for the processes that may outlive supervisord for a moment.
+LATE_EXIT_TIMEOUT_S = 10.0
+#: The longest `sleep` that counts as such a process. Longer ones stand for services.
+SHORT_SLEEP_S = 2.0
 
 #: The polling interval for a starting host. Each request takes CPU time away from its startup.
 START_S = 0.04
@@ -338,8 +340,8 @@ class LiveHost:
                 self.stop()
             except (subprocess.TimeoutExpired, AssertionError):
                 self.kill()
-        with suppress(AssertionError):  # a guard that remains is reported below
-            wait_for(lambda: not self._has_only_guards(), timeout_s=GUARD_EXIT_TIMEOUT_S)
+        with suppress(AssertionError):  # a process that remains is reported below
+            wait_for(lambda: not self._has_only_exiting_processes(), timeout_s=LATE_EXIT_TIMEOUT_S)
         left = [f"process {pid}: {arguments}" for pid, arguments in self.processes().items()]
         try:
             self.end_processes()
@@ -349,9 +351,9 @@ class LiveHost:
             for directory in self.pid_tables():  # left by a supervisord that was killed
                 shutil.rmtree(directory, ignore_errors=True)
 
-    def _has_only_guards(self) -> bool:
+    def _has_only_exiting_processes(self) -> bool:
         commands = self.processes().values()
-        return bool(commands) and all(not each or fence_guard.__file__ in each for each in commands)
+        return bool(commands) and all(map(_is_about_to_exit, commands))
 
     def pid_tables(self) -> list[Path]:
         """Return the directories with a PID table of this host, which are outside `directory`."""
@@ -523,3 +525,16 @@ def serving(directory: Path, programs: str) -> Iterator[LiveHost]:
         yield host
     finally:
         host.clean()
+
+
+def _is_about_to_exit(arguments: list[str]) -> bool:
+    """Return whether a process that has outlived its supervisord ends by itself in a moment."""
+    match arguments:
+        case []:
+            return True  # the kernel has already released its memory
+        case ["sleep", duration_s]:
+            # Without `stopasgroup`, Supervisor stops a shell script, but not its current command.
+            return float(duration_s) <= SHORT_SLEEP_S
+        case _:
+            # A fence guard runs until it finds that its programs have been reaped.
+            return fence_guard.__file__ in arguments
