@@ -37,6 +37,8 @@ def missed_stop(
     if before.rule.schedule:
         return None
 
+    # `before` has an older report. Since then, an update may have withdrawn the stop, or an
+    # operator may have started another run.
     own_run = own_report.run
     if own_run is None or own_run.phase is not Phase.STOPPED_LOCALLY:
         return None
