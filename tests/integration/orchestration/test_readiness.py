@@ -223,8 +223,9 @@ def test_update_does_not_pass_a_program_whose_requirement_is_unmet(scenario: Sce
     done = run(scenario, f"{OPERATIONS['update'].command} --timeout 10")
 
     assert done.returncode == 1, done
-    assert "requires store:db, which is STOPPED" in done.stdout
-    assert scenario.running_on("shop:db") == ["gamma"]
+    assert "requires store:db, which is down" in done.stderr
+    assert sorted(scenario.running_on("shop:db")) == ["beta", "gamma"]
+    assert not scenario.recorded("stopping", "shop:db")
 
 
 @pytest.mark.long("live-long")
