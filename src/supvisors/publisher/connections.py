@@ -10,17 +10,20 @@ from __future__ import annotations
 import secrets
 import socket as sockets
 import struct
+import time
 from collections import Counter
 from typing import Any, Final
 
 import zmq
 
 from supvisors.daemon.connection_inspector import ConnectionInspector, surplus
+from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.publisher.zmtp import Violation
 
 #: The counts of sent and retransmitted bytes in `struct tcp_info` (Linux 4.19 and later).
 _SENT: Final = struct.Struct("=200xQQ")
 _EVENTS: Final = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED
+_READABLE: Final = int(zmq.POLLIN)
 
 Socket = zmq.Socket[Any]
 
@@ -60,16 +63,24 @@ class Connections:
         """Return the descriptor that becomes readable when `poll` must be called."""
         return int(self._monitor.getsockopt(zmq.FD))
 
+    def has_events(self) -> bool:
+        """Return whether a connection has opened or closed that `poll` has not processed yet."""
+        return int(self._monitor.getsockopt(zmq.EVENTS)) & _READABLE != 0
+
     def poll(self) -> list[int]:
-        """Process connection events, and return the descriptors of the closed connections."""
+        """Process connection events, and return the descriptors of the closed connections.
+
+        A flood of connections can produce events as fast as they are processed, so a call returns
+        after `READ_SLICE_S`. Repeat it while `has_events` is true.
+        """
         closed: list[int] = []
+        end_s = time.monotonic() + READ_SLICE_S
         while True:
             try:
                 head = self._monitor.recv_multipart(zmq.NOBLOCK)[0]
             except zmq.Again:
-                if len(self._open) - len(self._closing) > self._connections_max:
-                    self._evict_surplus()
-                return closed
+                break
+
             event, connection = struct.unpack("=HI", head)
             self._keys.pop(connection, None)
             self._open.pop(connection, None)
@@ -78,6 +89,15 @@ class Connections:
                 closed.append(connection)
             elif event == zmq.EVENT_ACCEPTED:
                 self._open[connection] = self._owner_of(connection)
+
+            # Evict nobody during a backlog, because a descriptor may have a new owner by now.
+            # The receive guard limits the connections meanwhile.
+            if time.monotonic() >= end_s and self.has_events():
+                return closed
+
+        if len(self._open) - len(self._closing) > self._connections_max:
+            self._evict_surplus()
+        return closed
 
     def __contains__(self, connection: int) -> bool:
         return connection in self._open

@@ -15,6 +15,7 @@ to the application and do not respond. TCP timeouts detect clients that are froz
 
 from __future__ import annotations
 
+import time
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -22,6 +23,7 @@ from typing import Any, Final
 import zmq
 
 from supvisors.daemon.receive_guard import count_delivered
+from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.notice import Notice
 from supvisors.publisher.client_auth import ClientAuth
 from supvisors.publisher.connections import Connections
@@ -46,8 +48,6 @@ from supvisors.wire.requests import SLOTS
 RECEIVE_QUEUE: Final = 16
 #: Responses that may wait for one client. A client has at most `SLOTS` open requests.
 UNREAD_RESPONSES_MAX: Final = 2 * SLOTS
-#: Maximum number of client messages that one `drain` processes.
-BATCH: Final = 1_000
 
 # Plain integers, because operations on the enum flags cost more than the calls that use them.
 _MORE: Final = int(zmq.SNDMORE | zmq.NOBLOCK)
@@ -161,25 +161,31 @@ class CurvePort:
     # --- input -----------------------------------------------------------------------------
 
     def has_messages(self) -> bool:
-        """Return whether there is unread client input."""
+        """Return whether there is unread client input, or a new or closed connection."""
+        return self._has_frames() or self._connections.has_events()
+
+    def _has_frames(self) -> bool:
         return int(self._socket.getsockopt(zmq.EVENTS)) & _READABLE != 0
 
     def drain(self) -> list[ClientRequest]:
-        """Process up to `BATCH` client messages, and return the requests among them.
+        """Process client messages for about `READ_SLICE_S`, and return the requests among them.
 
         ZeroMQ's descriptor is edge-triggered, so repeat the call while `has_messages` is true.
         """
         received: list[ClientRequest] = []
-        for _ in range(BATCH):
-            try:
-                frame = self._socket.recv(zmq.NOBLOCK, copy=False)
-            except zmq.Again:
-                self._is_shifted = False
-                break
-            # Process connection events first, because the sender may be a new connection that
+        end_s = time.monotonic() + READ_SLICE_S
+        while self._has_frames():
+            # Process all connection events first, because the sender may be a new connection that
             # reuses the descriptor of a closed one.
             self.poll()
-            received += self._handle_frame(frame)
+            if self._connections.has_events():
+                return received
+
+            received += self._handle_frame(self._socket.recv(zmq.NOBLOCK, copy=False))
+            if time.monotonic() >= end_s and self._has_frames():
+                return received
+
+        self._is_shifted = False
         return received
 
     def disconnect_keys(self, keys: frozenset[str]) -> None:

@@ -534,8 +534,8 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
             _, port = alpha.bound()
             dealer = beta.connected("alpha", port)
             (watched,) = beta.security._watched.values()
-            assert watched.monitor._pair is not None
-            file = int(watched.monitor._pair.FD)
+            assert watched.monitor._reader is not None
+            file = int(watched.monitor._reader.socket.FD)
             dealer.close()  # before its handshake, after which the monitor would rest
             watched.monitor.pause()
             assert watched.monitor.listens, "ZeroMQ would block forever while reporting the close"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -13,7 +14,7 @@ import zmq
 
 from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 from supvisors.keys import KeyKind, KeyStore
-from supvisors.publisher import HOST, ClientAuth, CurvePort, Publisher
+from supvisors.publisher import HOST, ClientAuth, CurvePort, Publisher, connections
 from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGES_PER_S_MAX
 from supvisors.publisher.zmtp import Violation
 from supvisors.wire import encode
@@ -146,6 +147,30 @@ def test_one_key_cannot_use_up_all_connections(tmp_path: Path) -> None:
             assert any(client.poll(0) for client in held)
 
     asyncio.run(run())
+
+
+def test_a_backlog_of_connections_blocks_no_other_work_and_loses_no_subscription(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # On an overloaded machine, one connection can use up the time slice.
+    monkeypatch.setattr(connections, "READ_SLICE_S", 0)
+
+    async def run(stack: contextlib.ExitStack) -> None:
+        mine = pair()
+        async with opened(tmp_path, ("viewer", mine)) as server:
+            for _ in range(100):
+                stranger = stack.enter_context(socket.create_connection((HOST, server.port_number)))
+                assert stranger.recv(1)  # ZeroMQ has accepted it
+            client = server.client(mine)
+
+            server.publisher.drain()
+            assert server.publisher.has_messages()
+
+            # The subscription arrives while the event of its connection is still in the backlog.
+            assert await server.receives(client)
+
+    with contextlib.ExitStack() as stack:
+        asyncio.run(run(stack))
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,8 @@ import zmq
 from zmq.utils import z85
 
 from supvisors.bus.zmq.handshakes import REMOVED_STATUS, HandshakeFailure, HandshakeLog, failure_of
-from supvisors.bus.zmq.monitor import HandshakeMonitor, watch_socket
+from supvisors.bus.zmq.monitor import HandshakeMonitor
+from supvisors.bus.zmq.sockets import SocketReader
 from supvisors.daemon.log import Log
 from supvisors.keys import Keys
 
@@ -104,10 +105,10 @@ class CurveSecurity:
         self._changed_s = -KEY_CHANGE_GRACE_S
         self._removed_by: set[str] = set()
         self._set_keys(keys)
-        self._zap = context.socket(zmq.REP)
-        self._zap.setsockopt(zmq.LINGER, 0)
-        self._zap.bind(ZAP_ENDPOINT)
-        watch_socket(self._zap, self._respond)
+        zap = context.socket(zmq.REP)
+        zap.setsockopt(zmq.LINGER, 0)
+        zap.bind(ZAP_ENDPOINT)
+        self._zap = SocketReader(zap, self._respond)
 
     @property
     def refused(self) -> int:
@@ -213,7 +214,6 @@ class CurveSecurity:
             watched.monitor.close()
             if watched.retry is not None:
                 watched.retry.cancel()
-        self._loop.remove_reader(self._zap.FD)
         self._zap.close()
 
     def _secure_server(self, socket: Socket, domain: bytes) -> None:
@@ -251,9 +251,9 @@ class CurveSecurity:
 
     # The ZAP handler
 
-    def _respond(self) -> None:
-        frames = self._zap.recv_multipart(zmq.NOBLOCK)
-        self._zap.send_multipart([ZAP_VERSION, frames[1], *self._authenticate(frames)])
+    def _respond(self, request: list[zmq.Frame]) -> None:
+        frames = [frame.bytes for frame in request]
+        self._zap.socket.send_multipart([ZAP_VERSION, frames[1], *self._authenticate(frames)])
 
     def _authenticate(self, frames: list[bytes]) -> list[bytes]:
         """Return the status code, status text, User-Id and properties for a ZAP request."""

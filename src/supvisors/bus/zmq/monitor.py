@@ -5,7 +5,6 @@ A monitor uses two file descriptors, so it can be paused while the connection is
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 import os
 import struct
@@ -14,7 +13,7 @@ from typing import Final
 
 import zmq
 
-from supvisors.bus.zmq.sockets import Socket
+from supvisors.bus.zmq.sockets import Socket, SocketReader
 
 _EVENTS: Final = (
     zmq.EVENT_CONNECTED
@@ -38,8 +37,7 @@ class HandshakeMonitor:
     def __init__(self, socket: Socket, on_event: Callable[[int, int], None]) -> None:
         self._socket = socket
         self._on_event = on_event
-        self._loop = asyncio.get_running_loop()
-        self._pair: Socket | None = None
+        self._reader: SocketReader | None = None
         #: the file descriptor and inode of the latest connection
         self._connection: tuple[int, int | None] = (-1, None)
 
@@ -49,11 +47,8 @@ class HandshakeMonitor:
         Raises:
             zmq.ZMQError: no file descriptor is available.
         """
-        if self._pair is not None:
-            return
-        pair = open_monitor(self._socket, _EVENTS)
-        self._pair = pair
-        watch_socket(pair, lambda: self._read(pair))
+        if self._reader is None:
+            self._reader = SocketReader(open_monitor(self._socket, _EVENTS), self._handle_event)
 
     def pause(self) -> None:
         """Stop monitoring, and release the file descriptors.
@@ -66,28 +61,27 @@ class HandshakeMonitor:
 
     def close(self) -> None:
         """Release the file descriptors now. A closed socket is then freed only with its context."""
-        pair = self._pair
-        self._pair = None
-        if pair is None:
+        reader = self._reader
+        self._reader = None
+        if reader is None:
             return
         if not self._socket.closed:
             self._socket.disable_monitor()
-        self._loop.remove_reader(pair.FD)
-        pair.close()
+        reader.close()
 
     @property
     def listens(self) -> bool:
         """Whether the monitor is active, and so holds file descriptors."""
-        return self._pair is not None
+        return self._reader is not None
 
     @property
     def has_missed_disconnect(self) -> bool:
         """Whether the socket disconnected while monitoring was paused, so the cause is unknown."""
         file, inode = self._connection
-        return self._pair is None and (inode is None or _inode(file) != inode)
+        return self._reader is None and (inode is None or _inode(file) != inode)
 
-    def _read(self, pair: Socket) -> None:
-        event, value = struct.unpack("=HI", pair.recv_multipart(zmq.NOBLOCK)[0])
+    def _handle_event(self, frames: list[zmq.Frame]) -> None:
+        event, value = struct.unpack("=HI", frames[0].bytes)
         if event == zmq.EVENT_CONNECTED:
             self._connection = value, _inode(value)
         elif event == zmq.EVENT_MONITOR_STOPPED:
@@ -105,6 +99,8 @@ def open_monitor(socket: Socket, events: int) -> Socket:
     endpoint = f"inproc://supvisors.monitor.{next(_numbers)}"
     pair: Socket = socket.context.socket(zmq.PAIR)
     pair.setsockopt(zmq.LINGER, 0)
+    # ZeroMQ's thread would wait at a full queue, holding a lock that `disable_monitor` needs.
+    pair.setsockopt(zmq.RCVHWM, 0)
     try:
         socket.monitor(endpoint, events)
     except zmq.ZMQError:
@@ -112,22 +108,6 @@ def open_monitor(socket: Socket, events: int) -> Socket:
         raise
     pair.connect(endpoint)
     return pair
-
-
-def watch_socket(socket: Socket, read: Callable[[], None]) -> None:
-    """Call `read` on the event loop for each pending and future message of a socket.
-
-    ZeroMQ's file descriptor is edge-triggered: it signals again only after all messages have been
-    read.
-    """
-
-    def drain() -> None:
-        while not socket.closed and int(socket.get(zmq.EVENTS)) & zmq.POLLIN:
-            read()
-
-    loop = asyncio.get_running_loop()
-    loop.add_reader(socket.FD, drain)
-    loop.call_soon(drain)
 
 
 def _inode(file: int) -> int | None:
