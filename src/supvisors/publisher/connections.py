@@ -90,7 +90,7 @@ class Connections:
             elif event == zmq.EVENT_ACCEPTED:
                 self._open[connection] = self._owner_of(connection)
 
-            # Evict nobody during a backlog, because a descriptor may have a new owner by now.
+            # Evict no client during a backlog, because a descriptor may have a new owner by now.
             # The receive guard limits the connections meanwhile.
             if time.monotonic() >= end_s and self.has_events():
                 return closed

@@ -27,8 +27,8 @@ def test_a_backlog_of_handshakes_is_reported_while_other_tasks_run() -> None:
         monitor.listen()
         port = server.bind_to_random_port("tcp://127.0.0.1")
         for _ in range(HANDSHAKES):
-            with socket.create_connection(("127.0.0.1", port)) as stranger:
-                assert stranger.recv(1)  # ZeroMQ has accepted it
+            with socket.create_connection(("127.0.0.1", port)) as raw:
+                assert raw.recv(1)  # ZeroMQ has accepted it
 
         try:
             for _ in range(HANDSHAKES):

@@ -159,8 +159,8 @@ def test_a_backlog_of_connections_blocks_no_other_work_and_loses_no_subscription
         mine = pair()
         async with opened(tmp_path, ("viewer", mine)) as server:
             for _ in range(100):
-                stranger = stack.enter_context(socket.create_connection((HOST, server.port_number)))
-                assert stranger.recv(1)  # ZeroMQ has accepted it
+                raw = stack.enter_context(socket.create_connection((HOST, server.port_number)))
+                assert raw.recv(1)  # ZeroMQ has accepted it
             client = server.client(mine)
 
             server.publisher.drain()
