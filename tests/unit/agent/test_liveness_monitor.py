@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import select
 import threading
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Literal
@@ -61,6 +62,20 @@ class Supervisord:
     def kill(self) -> None:
         self.freeze()
         self._probe_port.close(reloads=False)
+
+    async def kill_during_reconnection(self) -> None:
+        """Close the connections first, and the port when the kernel has queued a new connection.
+
+        The kernel closes the sockets of a dying process one by one, and a peer can be faster.
+        """
+        self.freeze()
+        for client in list(self._probe_port._clients):
+            client.close()
+
+        async with asyncio.timeout(TIMEOUT_S):
+            while not select.select([self._probe_port._sock], [], [], 0)[0]:
+                await asyncio.sleep(0)
+        self.kill()
 
     def stop_to_reload(self) -> None:
         self.freeze()
@@ -166,6 +181,19 @@ async def test_idle_probe_connection_reports_nothing_until_supervisord_dies() ->
             while not peer.reports:  # without polling
                 await asyncio.sleep(0.001)
         assert peer.reports == [GONE]
+
+
+@async_test
+async def test_supervisord_that_resets_a_new_connection_as_it_dies_is_reported_gone() -> None:
+    async with two() as (supervisord, peer):
+        supervisord.fate = ("stopped", "")  # no agent can take over the port
+        peer.set_target()
+        await peer.until_reported(ProbeReport("beta", "lives", BOOT, "stopped"))
+        await peer.settle()
+
+        await supervisord.kill_during_reconnection()
+
+        await peer.until_reported(GONE)
 
 
 @async_test

@@ -345,6 +345,10 @@ class PeerProber:
             if self._proven_ip:
                 raise
             return False
+        except ConnectionResetError:
+            # A dying supervisord resets the connections that it has not accepted yet. Its host was
+            # reachable, so the refusals that follow must still count.
+            connection.is_lost = True
         except OSError:
             return False
 
