@@ -209,6 +209,15 @@ def test_program_that_is_stopped_while_its_agent_is_down_stays_stopped(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("host", ["alpha", "gamma"])
+def test_master_does_not_loop_if_a_host_dies_during_a_supervisorctl_stop(host: str) -> None:
+    world = cluster(MESH, host, Fault(23.0, "lose power", (host,), 30.0))
+    act = world.hosts[host].when_awake
+    world.scheduler.schedule(21.0, lambda: act(lambda each: each.stop_manually(("shop", "db"))))
+    assert endings(world) == [(host, Ending.STOPPED_BY_SUPERVISORCTL)]
+
+
+@pytest.mark.slow
 def test_program_that_is_restarted_while_its_agent_is_down_fails_over() -> None:
     world = stopped_without_agent(MESH, "gamma", "kill agent", is_restart=True)
     run_world(world)  # the checker has no model of a withdrawn stop

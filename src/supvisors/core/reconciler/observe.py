@@ -17,11 +17,11 @@ from supvisors.core.reconciler.moves import after_survival
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import unreported_start
 from supvisors.core.reconciler.runs import (
-    fenced_s,
     is_moved_away,
     is_same_run,
     is_stopped_by_operator,
     is_superseded,
+    permit_end_s,
 )
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH
@@ -121,7 +121,10 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
 
 def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
-    deadline_s = fenced_s(cluster, record)
+
+    # This also counts for a run that is presumed to have ended. If the host died during a
+    # `supervisorctl stop`, its last report revives that run below, and the run must end again.
+    deadline_s = permit_end_s(cluster, record)
     has_permit_expired = deadline_s is not None and cluster.now_s >= deadline_s
 
     # The host has reported the end, but no master has recorded it. A job that completed just
