@@ -338,7 +338,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
         )
 
     if context.view.master is None:  # without a master, stop all at once and ignore stop_sequence
-        return _request("stop_process", wait, names=targets)
+        return _request("stop_process", wait, names=targets, is_for_application=True)
     lookup.check_master(context.view)
     return _request("stop_application", wait, names=(name,))
 

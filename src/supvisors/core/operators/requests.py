@@ -395,8 +395,20 @@ class Requests:
                     self._check_runs_on(process, host)
                 yield DesiredState(name, stop=cause)
 
-        if request.is_for_all:  # for the programs that no host has reported to this agent
+        yield from self._stop_unreported(request, cause)
+
+    def _stop_unreported(self, request: Request, cause: Cause) -> _Records:
+        """Extend a stop of whole applications to the programs that this agent does not know.
+
+        An example is a worker whose only host has been off since this agent started.
+        """
+        if request.is_for_all:
             yield from self._stop_all(request, cause)
+
+        # On an isolated host, the stop must leave out the replicas that it cannot reach.
+        elif request.is_for_application and self._reachable_replicas() == [""]:
+            for name in sorted({self._find(each).group for each in request.names}):
+                yield DesiredState(name, stop=cause)
 
     def is_direct_stop(self, process: Process, host: str) -> bool:
         """Return whether a stop goes straight to the hosts, without being stored.

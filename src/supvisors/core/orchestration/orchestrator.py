@@ -314,7 +314,11 @@ class Orchestrator:
                 members = self._shared.processes.members
                 names = tuple(process.namespec for group in groups for process in members(group))
                 request = replace(
-                    request, action="stop_process", names=names, is_for_all=not request.names
+                    request,
+                    action="stop_process",
+                    names=names,
+                    is_for_all=not request.names,
+                    is_for_application=bool(request.names),
                 )
             records = self.translate(request)
             self.desired.write(records)

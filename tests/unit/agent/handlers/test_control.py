@@ -340,7 +340,9 @@ def test_stop_application_stops_processes_directly_without_a_master() -> None:
     assert isinstance(wait, Deferred)
     order = wait.make_input(7)
     assert isinstance(order, MasterRequest)
-    assert order.wanted == Request("stop_process", ("web:web_1", "web:web_2"))
+    assert order.wanted == Request(
+        "stop_process", ("web:web_1", "web:web_2"), is_for_application=True
+    )
 
 
 def test_stop_all_without_a_master_also_covers_unreported_programs() -> None:

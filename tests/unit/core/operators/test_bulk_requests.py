@@ -110,6 +110,31 @@ def test_stop_all_also_holds_for_an_application_that_is_reported_later(
     assert cluster.run_for(2) == ["start late:a at beta"]
 
 
+@pytest.mark.parametrize(
+    "stop",
+    [
+        Request("stop_application", ("shop",)),
+        Request("stop_process", ("shop:a",), is_for_application=True),
+    ],
+    ids=["in sequence", "as without a master"],
+)
+def test_stop_of_an_application_also_holds_for_a_program_that_is_reported_later(
+    stop: Request,
+) -> None:
+    cluster = ManagedCluster(dict.fromkeys(("shop:a", "shop:b"), ON_BETA), only={"shop:b": ()})
+    cluster.run_for(2)
+    cluster.handle_input(MasterRequest(100, stop))
+    assert cluster.run_for(2) == ["stop shop:a at beta"]
+    assert cluster.response(100) == CompleteRequest(100)
+
+    infos = [ProcessInfo("shop", name, S.STOPPED) for name in "ab"]
+    cluster.deliver("beta", cluster.taps["beta"].add("shop", infos))
+    assert cluster.run_for(2) == []
+
+    cluster.ask_master("start_application", "shop")
+    assert cluster.run_for(2) == ["start shop:a at beta", "start shop:b at beta"]
+
+
 def test_start_all_reports_an_application_that_no_host_has_and_starts_it_later() -> None:
     cluster = late_application(has_patterns=False)
     one_at_a_time(cluster, "stop_all_applications")
