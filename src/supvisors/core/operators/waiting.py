@@ -324,7 +324,7 @@ class WaitingRequests:
             # The records arrive one by one from the master, but together in the table.
             later = (each for each in self._desired if each.timestamp >= wait.timestamp)
             return any(map(self._desired.is_stored, later))
-        counted = [each for each in outcomes if not each.slot.desired.is_surplus] or outcomes
+        counted = [each for each in outcomes if not _was_surplus(wait, each)] or outcomes
         commands = (_last_written(wait.request, outcome.slot.desired) for outcome in counted)
         return any(command.timestamp >= wait.timestamp for command in commands)
 
@@ -507,6 +507,12 @@ def _last_written(request: Request, desired: DesiredState) -> Cause:
     if request.action in _MOVES:
         return desired.move
     return desired.stop if request.action in _STOPS else desired.start
+
+
+def _was_surplus(wait: _Wait, outcome: SlotOutcome) -> bool:
+    """Return whether `scale` had excluded a process before a request, and not during its wait."""
+    desired = outcome.slot.desired
+    return desired.is_surplus and desired.surplus.timestamp < wait.timestamp
 
 
 def _is_left_out(request: Request, outcome: SlotOutcome) -> bool:

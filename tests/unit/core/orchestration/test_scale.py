@@ -57,6 +57,15 @@ def running(cluster: ManagedCluster) -> list[str]:
     return [name for name in NAMES if cluster.core.why(name) and cluster.where(name)]
 
 
+def test_rolling_restart_responds_after_a_scale_has_stopped_all_that_it_restarts() -> None:
+    cluster = shop()
+    cluster.ask_master("disable", NAMES[0])
+    request = cluster.ask_master("rolling_restart", *NAMES[:2])
+    cluster.ask_master("scale", "shop:w", count=1)
+    cluster.run_for(2)
+    assert cluster.response(request) is not None
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("formula", ["", "all('w.*')"])
 @pytest.mark.parametrize("single", [True, False])
