@@ -759,6 +759,10 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
     """
     if before is None or before.others or after.others:
         return False
+
+    # A failed rolling restart has released the run, which may now satisfy a later start too.
+    if before.run.skipped_for != after.run.skipped_for:
+        return False
     return before.run.is_active and after.run.is_active and is_same_run(before.run, after.run)
 
 
