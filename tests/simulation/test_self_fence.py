@@ -218,6 +218,28 @@ def test_master_does_not_loop_if_a_host_dies_during_a_supervisorctl_stop(host: s
 
 
 @pytest.mark.slow
+def test_follower_agrees_with_the_master_after_a_host_has_died_during_a_supervisorctl_stop() -> (
+    None
+):
+    world = cluster(MESH, "gamma", Fault(23.0, "lose power", ("gamma",), 30.0))
+    act = world.hosts["gamma"].when_awake
+    world.scheduler.schedule(21.0, lambda: act(lambda each: each.stop_manually(("shop", "db"))))
+    explanations: dict[str, str] = {}
+
+    def explain() -> None:
+        for name in "alpha", "beta":
+            agent = world.hosts[name].agent
+            assert agent is not None
+            why = agent.core.why("shop:db")
+            assert why is not None
+            explanations[name] = why.slots[0].text
+
+    world.scheduler.schedule(45.0, explain)
+    assert endings(world) == [("gamma", Ending.STOPPED_BY_SUPERVISORCTL)]
+    assert explanations["beta"] == explanations["alpha"]
+
+
+@pytest.mark.slow
 def test_program_that_is_restarted_while_its_agent_is_down_fails_over() -> None:
     world = stopped_without_agent(MESH, "gamma", "kill agent", is_restart=True)
     run_world(world)  # the checker has no model of a withdrawn stop

@@ -17,11 +17,11 @@ from supvisors.core.reconciler.moves import after_survival
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import unreported_start
 from supvisors.core.reconciler.runs import (
+    fenced_s,
     is_moved_away,
     is_same_run,
     is_stopped_by_operator,
     is_superseded,
-    permit_end_s,
 )
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH
@@ -121,10 +121,7 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
 
 def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
-
-    # This also counts for a run that is presumed to have ended. If the host died during a
-    # `supervisorctl stop`, its last report revives that run below, and the run must end again.
-    deadline_s = permit_end_s(cluster, record)
+    deadline_s = fenced_s(cluster, record)
     has_permit_expired = deadline_s is not None and cluster.now_s >= deadline_s
 
     # The host has reported the end, but no master has recorded it. A job that completed just
@@ -132,7 +129,7 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
     may_change = record.is_alive or record.phase is Phase.STOPPED_LOCALLY
     if may_change and (host.state is not HostState.LATE or has_permit_expired):
         last = slot.reported(record)
-        if last is not None and last.phase not in ACTIVE_PHASES:
+        if last is not None and last.phase not in ACTIVE_PHASES and not _predates_end(last, record):
             record = _with_report(cluster, record, last)
 
     # A self-fenced run is over when its permit has expired, even if its host is not declared
@@ -149,6 +146,14 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
 
     # The host is only late, or only its agent is down, so the program probably still runs.
     return record
+
+
+def _predates_end(last: Run, record: RunRecord) -> bool:
+    """Return whether a silent host's last report is older than the presumed end of its run.
+
+    A host that has died during a `supervisorctl stop` has last reported the process as stopping.
+    """
+    return record.is_presumed and last.is_alive and last.phase is record.phase
 
 
 def _ended(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
