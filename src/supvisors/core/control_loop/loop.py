@@ -761,7 +761,7 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
         return False
 
     # A failed rolling restart has released the run, which may now satisfy a later start too.
-    if before.run.skipped_for != after.run.skipped_for:
+    if after.run.skipped_for and after.run.generation != before.run.generation:
         return False
     return before.run.is_active and after.run.is_active and is_same_run(before.run, after.run)
 

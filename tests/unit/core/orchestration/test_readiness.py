@@ -63,18 +63,19 @@ def test_rolling_restart_stays_ended_after_a_command_for_the_late_program(
 
 def test_program_that_a_failed_rolling_restart_has_skipped_satisfies_a_later_start() -> None:
     cluster = started(db=DB, web=replace(WEB, requires=("shop:db",)))
-    checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
-    cluster.request("beta", "rolling_restart", "shop:db", "shop:web")
-    cluster.seconds(2)
-    cluster.request("beta", "restart_sequence")
-    cluster.seconds(2)
-    checked(cluster, "shop:db", "alpha", CheckOutcome.LATE)
+    for _ in range(2):  # the operator tries again
+        checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
+        cluster.request("beta", "rolling_restart", "shop:db", "shop:web")
+        cluster.seconds(2)
+        cluster.request("beta", "restart_sequence")
+        cluster.seconds(2)
+        checked(cluster, "shop:db", "alpha", CheckOutcome.LATE)
 
-    _, (shop,) = cluster.nodes["alpha"].core.snapshot()
-    (web,) = (slot for slot in shop.slots if slot.namespec == "shop:web")
-    assert web.run is not None
-    assert web.run.skipped_for == "shop:db"
-    assert web.run.generation == web.desired.start.timestamp
+        _, (shop,) = cluster.nodes["alpha"].core.snapshot()
+        (web,) = (slot for slot in shop.slots if slot.namespec == "shop:web")
+        assert web.run is not None
+        assert web.run.skipped_for == "shop:db"
+        assert web.run.generation == web.desired.start.timestamp
 
 
 def test_drain_moves_a_program_that_a_failed_rolling_restart_has_skipped() -> None:

@@ -21,6 +21,7 @@ from supvisors.domain.model import ProcessState as S
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.steps import restore, succeed
+from tests.support.messages import assert_mentions
 
 #: The alphabetical order differs from that of the indexes.
 NAMES = [f"shop:w{number}" for number in range(8, 14)]
@@ -63,7 +64,9 @@ def test_rolling_restart_responds_after_a_scale_has_stopped_all_that_it_restarts
     request = cluster.ask_master("rolling_restart", *NAMES[:2])
     cluster.ask_master("scale", "shop:w", count=1)
     cluster.run_for(2)
-    assert cluster.response(request) is not None
+    response = cluster.response(request)
+    assert response is not None
+    assert_mentions(response.text, NAMES[0], "disabled")
 
 
 @pytest.mark.slow
