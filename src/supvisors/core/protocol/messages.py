@@ -545,7 +545,8 @@ class Request:
         console: the member at which the operator gave the command, if a director relays it.
         pattern: for `start_any_process`, a regular expression for the namespec.
         is_for_all: the `stop_process` stands for a `stop --all` that cannot follow the sequences.
-        is_for_application: it stands for such a stop of the application of its processes.
+        is_for_application: the `stop_process` stands for the stop of a whole application, which
+            cannot follow its stop sequence.
         keeps_arguments: the start has extra arguments that stay on the operator's host, so the
             master must start the programs there. `argument` is not sent to other hosts.
         count: for `scale`, whose name is `GROUP:PROGRAM`.
