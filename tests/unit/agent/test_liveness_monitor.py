@@ -72,8 +72,10 @@ class Supervisord:
         for client in list(self._probe_port._clients):
             client.close()
 
+        listener = self._probe_port._sock
+        assert listener is not None
         async with asyncio.timeout(TIMEOUT_S):
-            while not select.select([self._probe_port._sock], [], [], 0)[0]:
+            while not select.select([listener], [], [], 0)[0]:
                 await asyncio.sleep(0)
         self.kill()
 
