@@ -439,13 +439,12 @@ class Moves:
         return slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_standby(slot)
 
     def _is_missing_in_home(self, missing: Slot) -> bool:
-        """Return whether the home lacks a program without which a required one cannot start."""
+        """Return whether the home lacks a program that another waits for, and one is required."""
         home = missing.home
         if not home or missing.live_runs or any(name in missing.candidates for name in home):
             return False
 
-        # Move only after a failover. Otherwise an operator may have chosen this host.
-        if missing.run is None or not is_ended_by_host(missing.run):
+        if not self._was_home_chosen_in_absence_of(missing):
             return False
 
         # An update may be about to add it, or a move is already under way.
@@ -460,12 +459,25 @@ class Moves:
             return False
 
         # A host that returns with an old release must not attract an application that works.
-        return any(
-            entry.entry == missing.namespec
-            for slot in self._slots
-            if slot.rule.required and statuses[slot.namespec].state is State.STARTABLE
-            for entry in slot.unmet
-        )
+        for slot in self._slots:
+            is_waiting = statuses[slot.namespec].state is State.STARTABLE and any(
+                unmet.entry == missing.namespec for unmet in slot.unmet
+            )
+            if is_waiting and (slot.rule.required or missing.rule.required):
+                return True
+        return False
+
+    def _was_home_chosen_in_absence_of(self, missing: Slot) -> bool:
+        """Return whether the master chose the home while the hosts of a program were absent.
+
+        That is so after a failover, and at the first start. An operator who starts a worker by hand
+        on a host without the database has chosen that host, and the worker must stay there.
+        """
+        if missing.run is not None:
+            return is_ended_by_host(missing.run)
+
+        causes = {run.cause.kind for slot in self._slots for run in slot.active_runs}
+        return causes.isdisjoint((CauseKind.MANUAL_START, CauseKind.MOVE))
 
     def _has_untried_standby(self, slot: Slot) -> bool:
         """Return whether a host is available on which a program's check has not failed yet."""
