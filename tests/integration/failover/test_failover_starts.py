@@ -88,7 +88,7 @@ def test_start_of_a_running_program_succeeds_on_standbys_and_changes_nothing(
     assert pids_at(hosts, "hub") == before
 
 
-@pytest.mark.parametrize("home", ["hub", "edge"])
+@pytest.mark.parametrize("home", NAMES)
 def test_start_before_that_of_a_requirement_succeeds_and_takes_effect_later(
     hosts: LiveCluster, home: str
 ) -> None:

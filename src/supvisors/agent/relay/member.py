@@ -162,7 +162,13 @@ class MemberCommands:
         params: list[Any] = list(call.params)
         key = secrets.token_hex(8)
         command = RunCommand(
-            call.method, params, call.by, director.sent_ms, key if acts else "", call.role
+            call.method,
+            params,
+            call.by,
+            director.sent_ms,
+            key if acts else "",
+            call.role,
+            is_from_supervisorctl=call.is_from_supervisorctl,
         )
         request = as_json(command)
 

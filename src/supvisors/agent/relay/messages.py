@@ -82,6 +82,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
             uses it to reject a command that was delayed.
         key: identifies the command in `AwaitCommand`. It is empty for a query.
         role: the role of the member's caller, which applies only if the member is a console.
+        is_from_supervisorctl: the command stands for Supervisor's own start command; see `Request`.
     """
 
     method: Name
@@ -90,6 +91,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
     heartbeat_ms: Number = msgspec.field(name="heard_ms")  # as 3.0.0b1 sends it
     key: Name = ""
     role: Role = Role.ADMIN
+    is_from_supervisorctl: bool = False
 
 
 class AwaitCommand(msgspec.Struct, frozen=True, tag="await"):

@@ -288,7 +288,14 @@ class RelayService:
             by = f"{printable(request.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
             role = request.role if member in self._consoles and is_admitted else Role.WATCH
             call = Invocation(
-                secrets.token_hex(5), request.method, request.params, reply, by, role, member
+                secrets.token_hex(5),
+                request.method,
+                request.params,
+                reply,
+                by,
+                role,
+                console=member,
+                is_from_supervisorctl=request.is_from_supervisorctl,
             )
             if spec.is_mutating:
                 self._write_log(
