@@ -195,11 +195,29 @@ def _usable_hosts(cluster: HistoryView, slot: Slot, at_s: float) -> list[str]:
     members = cluster.members(slot.application)
     is_alone = not any(each.alive(at_s) for each in members if each is not slot)
     is_tied = any(each.rule.required and each.stopped.possibly_set(at_s) for each in members)
-    if is_tied or not (slot.rule.required or is_alone):  # its application does not move for it
+    is_needed = slot.rule.required or (is_alone and not _predates_a_stop(cluster, slot, at_s))
+    if is_tied or not is_needed:  # its application does not move for it
         return [] if is_alone else hosts
     sick = sick.union(*(cluster.sick_hosts(each, at_s) for each in members if each.rule.required))
     homes = cluster.new_homes(slot, at_s)
     return [host for host in homes if host not in sick and cluster.defines(host, slot, at_s)]
+
+
+def _predates_a_stop(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
+    """Return whether a service has been failing since before an operator stopped another one.
+
+    See the second situation under "Colocated applications" in docs/behaviour.md.
+    """
+    for member in cluster.members(slot.application):
+        stopped = member.last_ended(at_s)
+        if member is slot or stopped is None or not member.stopped.possibly_set(at_s):
+            continue
+
+        had_failed = any(run.has_failed and run.end_s < stopped.stopping_s for run in slot.runs)
+        later = (run for run in slot.runs if run.start_s <= at_s and run.end_s > stopped.stopping_s)
+        if had_failed and all(slot.ready_s(run) > run.end_s for run in later):
+            return True
+    return False
 
 
 def _bound_s(

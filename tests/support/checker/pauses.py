@@ -40,7 +40,7 @@ def _interventions(
     homes = {run.host for run in alive if run.stopping_s > pause.confirmed_s}
 
     for run in slot.runs:
-        if cluster.is_manual(slot, run):
+        if cluster.is_manual(slot, run) and run.stopping_s > pause.confirmed_s:
             homes.add(run.host)
         if homes and alive and run.host not in homes:
             yield "moved", run.start_s, f"{run} has left {', '.join(sorted(homes))}"

@@ -245,17 +245,18 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         for key, status in reported.items()
         if status is not None and not status.addresses and workload.rules.is_managed(key[0])
     }
-    expected = {
-        key: _expected(each, whys.get(":".join(key)), history) for key, each in reported.items()
-    }
-    done = {namespec for namespec, why in whys.items() if why is not None and _is_shown_done(why)}
-    if untrue := sorted(namespec for namespec in done if not has_completed(history, namespec)):
-        return [f"{name} shows {untrue} as completed"]
     shown = {
         (status.application_name, status.process_name): status
         for status in view.processes
         if (status.application_name, status.process_name) not in uncertain
     }
+    expected = {
+        key: _expected(each, shown.get(key), whys.get(":".join(key)), history)
+        for key, each in reported.items()
+    }
+    done = {namespec for namespec, why in whys.items() if why is not None and _is_shown_done(why)}
+    if untrue := sorted(namespec for namespec in done if not has_completed(history, namespec)):
+        return [f"{name} shows {untrue} as completed"]
     for key in sorted(expected.keys() | shown.keys()):
         if expected.get(key) != shown.get(key):
             return [f"{name} shows {shown.get(key)}, the truth is {expected.get(key)}"]
@@ -416,7 +417,10 @@ def _failing(status: ApplicationStatus, lacking: Mapping[str, bool]) -> Applicat
 
 
 def _expected(
-    status: ProcessStatus | None, why: ProcessExplanation | None, history: History
+    status: ProcessStatus | None,
+    shown: ProcessStatus | None,
+    why: ProcessExplanation | None,
+    history: History,
 ) -> ProcessStatus | None:
     """Return the status of a process. One that is down is FATAL if it cannot be started."""
     if status is None or why is None:
@@ -426,6 +430,8 @@ def _expected(
     last = next((run for run in reversed(history.runs) if run.program == name), None)
     if last is not None and last.ending is Ending.START_FAILED:
         reasons.append(Reason.BACK_OFF)  # even if a clock that is ahead has dated a stop later
+    if shown is not None and shown.state is ProcessState.FATAL:
+        reasons.append(Reason.EARLIER_APPLICATION)  # a wait for its turn does not end a failure
     if any(slot.state is State.UNSCHEDULABLE or slot.reason in reasons for slot in why.slots):
         return replace(status, state=ProcessState.FATAL, expected_exit=True)
     return status
