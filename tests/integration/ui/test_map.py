@@ -59,8 +59,9 @@ def test_map_shows_a_crash_loop_an_ip_address_a_failed_job_and_a_standby(
     assert tab.inspect("map") == []
 
 
-def test_a_phone_shows_a_pause_and_the_progress_of_an_update(
-    context: BrowserContext, agent: SyntheticAgent
+@pytest.mark.parametrize("width_px", [390, 900])
+def test_a_narrow_window_shows_a_pause_and_the_progress_of_an_update(
+    context: BrowserContext, agent: SyntheticAgent, width_px: int
 ) -> None:
     agent.report(
         warning_details=[{"id": "1", "code": "application_paused", "subject": "application:shop"}],
@@ -69,7 +70,7 @@ def test_a_phone_shows_a_pause_and_the_progress_of_an_update(
     )
 
     tab = Tab(context, agent.caller, "overview")
-    tab.page.set_viewport_size({"width": 390, "height": 844})
+    tab.page.set_viewport_size({"width": width_px, "height": 844})
     expect(tab.main.get_by_text("Standby for shop (failover paused)")).to_be_visible()
     expect(tab.main.get_by_text("Update 1 is running.")).to_be_in_viewport()
 

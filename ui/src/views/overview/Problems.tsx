@@ -229,7 +229,7 @@ export function Problems() {
   );
   return (
     <section class="box problems-box">
-      {updates && <p class="phone-updates">{updates}</p>}
+      {updates && <p class="update-progress">{updates}</p>}
       <div class="box-head">
         <h2>Problems {all.length > 0 && <span class="count">{all.length}</span>}</h2>
       </div>
