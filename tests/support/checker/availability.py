@@ -214,8 +214,8 @@ def _predates_a_stop(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
             continue
 
         had_failed = any(run.has_failed and run.end_s < stopped.stopping_s for run in slot.runs)
-        later = (run for run in slot.runs if run.start_s <= at_s and run.end_s > stopped.stopping_s)
-        if had_failed and all(slot.ready_s(run) > run.end_s for run in later):
+        later = (r for r in slot.runs if slot.ready_s(r) <= at_s and r.end_s > stopped.stopping_s)
+        if had_failed and not any(cluster.works(slot, run, slot.ready_s(run)) for run in later):
             return True
     return False
 

@@ -121,16 +121,19 @@ def _missing_evidence(history: History, deployment: Deployment, host: str) -> It
 
 
 def _ignored_failures(cluster: HistoryView, deployment: Deployment) -> Iterator[_Finding]:
-    """Yield a finding if a bad release has run on a host that was skipped, but was never lost."""
+    """Yield a finding if a bad release has run on a skipped host that was never lost or off."""
     history = cluster.history
     program = deployment.release.bad_program
     if not program or not history.configuration.programs[program].single:
         return
 
     for load in history.loads:
-        is_lost = any(at_s <= deployment.ended_s for at_s in cluster.timeline.losses_s(load.host))
+        outages = cluster.timeline.faults(FaultKind.HOST_DOWN, load.host)
+        gone_s = [each.start_s for each in outages if each.start_s > load.at_s]
+        gone_s += cluster.timeline.losses_s(load.host)
+        is_gone = any(at_s <= deployment.ended_s for at_s in gone_s)
         is_bad = load.is_by_deployment and load.release == deployment.release.number
-        if is_lost or not is_bad or load.host not in deployment.skipped:
+        if is_gone or not is_bad or load.host not in deployment.skipped:
             continue
 
         # It is the last run that the master can have known.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.domain.model import ProcessRule
+from supvisors.domain.runs import HOST_FAILURES_MAX
 from tests.support.checker.causes import Causes, Kind
 from tests.support.checker.failures import may_restart
 from tests.support.checker.history import (
@@ -144,12 +145,14 @@ def _check_restart_limit(
 ) -> None:
     """Check the number of health restarts of a program by one supervisord.
 
-    The count of a service begins again with each start that is not a retry.
+    The count of a service begins again with each start that is not a retry, and after the crash of
+    a process that its host had stopped restarting.
     """
-    fresh = (
-        each for each in slot.runs if not causes.is_retry(each) and each.start_s <= run.start_s
-    )
-    resets_s = [each.start_s for each in fresh if may_restart(cluster, slot, each.start_s)]
+    earlier = [each for each in slot.runs if each.start_s <= run.start_s]
+    fresh_s = [each.start_s for each in earlier if not causes.is_retry(each)]
+    fresh_s += [each.end_s for each in earlier if each is not run and _crashed_when_left(each)]
+    resets_s = [at_s for at_s in fresh_s if may_restart(cluster, slot, at_s)]
+
     for restart in run.health_restarts:
         at_s = restart.start_s
         boots_s = [
@@ -163,6 +166,13 @@ def _check_restart_limit(
         if sum(since_s < each.start_s <= at_s for each in restarts) > HEALTH_RESTARTS_MAX:
             detail = f"{run} was restarted by its host beyond the limit"
             report.add(Violation(Property.HEALTH, "restart-limit", at_s, detail))
+
+
+def _crashed_when_left(run: Run) -> bool:
+    """Return whether a run crashed by itself, after its host had used up its health restarts."""
+    completed = [each for each in run.health_restarts if each.end_s < NEVER]
+    was_left = len(completed) == len(run.health_restarts) >= HOST_FAILURES_MAX
+    return was_left and run.ending is Ending.CRASHED
 
 
 def _check_stop_wins(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
