@@ -64,7 +64,7 @@ from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.apart import Occupancy
-from supvisors.core.reconciler.attempts import BACK_OFF_S, hosts_to_avoid, next_attempt
+from supvisors.core.reconciler.attempts import BACK_OFF_S, hosts_to_avoid, next_attempt, start_cause
 from supvisors.core.reconciler.failures import (
     has_failed_on_host,
     host_end_cause,
@@ -327,7 +327,7 @@ class Moves:
             home = self._record.home
             cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=home)
             move = Move(cause, self._record, awaits_slow_programs=bool(self._slow_programs(cause)))
-            if self._has_next_home(move, is_needed=True):
+            if self._has_next_home(move, is_needed=True) and self._ends_wait_for(slot, cause):
                 return move
 
         # Case 4: during a drain, the server keeps serving while a worker finishes its job.
@@ -439,45 +439,63 @@ class Moves:
         return slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_standby(slot)
 
     def _is_missing_in_home(self, missing: Slot) -> bool:
-        """Return whether the home lacks a program that another waits for, and one is required."""
+        """Return whether the home lacks a program, and the application should move for it."""
         home = missing.home
         if not home or missing.live_runs or any(name in missing.candidates for name in home):
-            return False
-
-        if not self._was_home_chosen_in_absence_of(missing):
             return False
 
         # An update may be about to add it, or a move is already under way.
         if any(slot.update for slot in self._slots) or not self._homes.has_begun_in_home():
             return False
 
-        statuses = {each.slot.namespec: each.own_status for each in self._outcomes}
-        if (
-            not missing.rule.has_failover
-            or statuses[missing.namespec].state is not State.UNSCHEDULABLE
-        ):
-            return False
+        is_down = missing in self._in_own_state(State.UNSCHEDULABLE)
+        return missing.rule.has_failover and is_down and bool(self._dependents_to_move_for(missing))
 
-        # A host that returns with an old release must not attract an application that works.
-        for slot in self._slots:
-            is_waiting = statuses[slot.namespec].state is State.STARTABLE and any(
-                unmet.entry == missing.namespec for unmet in slot.unmet
-            )
-            if is_waiting and (slot.rule.required or missing.rule.required):
-                return True
-        return False
+    def _dependents_to_move_for(self, missing: Slot) -> list[Slot]:
+        """Return the programs that wait for one that the home lacks, and that justify a move.
 
-    def _was_home_chosen_in_absence_of(self, missing: Slot) -> bool:
-        """Return whether the master chose the home while the hosts of a program were absent.
-
-        That is so after a failover, and at the first start. An operator who starts a worker by hand
-        on a host without the database has chosen that host, and the worker must stay there.
+        The master must have chosen the home while the hosts with that program were absent.
         """
-        if missing.run is not None:
-            return is_ended_by_host(missing.run)
+        waiting = [
+            slot
+            for slot in self._in_own_state(State.STARTABLE)
+            if any(unmet.entry == missing.namespec for unmet in slot.unmet)
+        ]
 
-        causes = {run.cause.kind for slot in self._slots for run in slot.active_runs}
-        return causes.isdisjoint((CauseKind.MANUAL_START, CauseKind.MOVE))
+        # After a failover. A host that returns must not attract an application that works.
+        if missing.run is not None:
+            return [
+                slot for slot in waiting if slot.rule.required and is_ended_by_host(missing.run)
+            ]
+
+        # At the first start. The choice of an operator stands, and an old release attracts nothing.
+        is_of_old_release = set(missing.candidates) <= set(missing.outdated_hosts)
+        if is_of_old_release or any(map(_is_placed_by_operator, self._slots)):
+            return []
+
+        # A program that has run here before needs it only since a standby got a new release.
+        never_run = [slot for slot in waiting if slot.run is None]
+        return [slot for slot in never_run if slot.rule.required or missing.rule.required]
+
+    def _ends_wait_for(self, missing: Slot, cause: Cause) -> bool:
+        """Return whether the round of a move would start a missing program and a dependent.
+
+        Every start that is due takes part in the choice of the next home, with its own strategy and
+        hosts. If these led back to the present home, the application would restart again and again.
+        """
+        record = replace(self._record, round=self._record.round + 1, cause=cause)
+        moved = replace(self._application, record=record)
+
+        starts = {slot.namespec: cause for slot in self._slots if slot.live_runs}
+        for slot in self._in_own_state(State.STARTABLE, State.UNSCHEDULABLE):
+            starts[slot.namespec] = start_cause(self._cluster, moved, slot)
+
+        layout = Homes(self._cluster, moved, self._slots).choose(starts)
+        dependents = self._dependents_to_move_for(missing)
+        return missing.namespec in layout and any(slot.namespec in layout for slot in dependents)
+
+    def _in_own_state(self, *states: State) -> list[Slot]:
+        return [outcome.slot for outcome in self._outcomes if outcome.own_status.state in states]
 
     def _has_untried_standby(self, slot: Slot) -> bool:
         """Return whether a host is available on which a program's check has not failed yet."""
@@ -816,6 +834,14 @@ def _ties_to_home(slot: Slot) -> bool:
 
     # It runs, but could not start in the next home.
     return bool(slot.live_runs and (slot.desired.is_disabled or slot.unmet_outside))
+
+
+def _is_placed_by_operator(slot: Slot) -> bool:
+    """Return whether an operator has named a program's host or strategy, or started it by hand."""
+    desired = slot.desired
+    if desired.move.timestamp or desired.start.address or desired.start.strategy:
+        return True
+    return any(run.cause.kind is CauseKind.MANUAL_START for run in slot.live_runs)
 
 
 def _is_stopped(slot: Slot) -> bool:
