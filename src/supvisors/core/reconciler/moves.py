@@ -464,9 +464,8 @@ class Moves:
 
         # After a failover. A host that returns must not attract an application that works.
         if missing.run is not None:
-            return [
-                slot for slot in waiting if slot.rule.required and is_ended_by_host(missing.run)
-            ]
+            required = [slot for slot in waiting if slot.rule.required]
+            return required if is_ended_by_host(missing.run) else []
 
         # At the first start. The choice of an operator stands, and an old release attracts nothing.
         is_of_old_release = set(missing.candidates) <= set(missing.outdated_hosts)
