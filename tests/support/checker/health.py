@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.domain.model import ProcessRule
-from supvisors.domain.runs import HOST_FAILURES_MAX
 from tests.support.checker.causes import Causes, Kind
 from tests.support.checker.failures import may_restart
 from tests.support.checker.history import (
@@ -25,6 +24,8 @@ from tests.support.checker.slots import HistoryView, Slot, ready_s
 #: A host restarts an unhealthy process this many times within the window (docs/check-reference.md).
 HEALTH_RESTARTS_MAX: Final = 5
 HEALTH_RESTART_WINDOW_S: Final = 600.0
+#: It leaves an unhealthy service running after this many restarts in a row.
+SERVICE_RESTARTS_MAX: Final = 3
 #: A host measures that window with its own clock, which can be fast by this fraction.
 CLOCK_DRIFT: Final = 0.01
 
@@ -171,7 +172,7 @@ def _check_restart_limit(
 def _crashed_when_left(run: Run) -> bool:
     """Return whether a run crashed by itself, after its host had used up its health restarts."""
     completed = [each for each in run.health_restarts if each.end_s < NEVER]
-    was_left = len(completed) == len(run.health_restarts) >= HOST_FAILURES_MAX
+    was_left = len(completed) == len(run.health_restarts) >= SERVICE_RESTARTS_MAX
     return was_left and run.ending is Ending.CRASHED
 
 
