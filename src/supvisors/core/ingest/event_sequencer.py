@@ -18,6 +18,7 @@ from itertools import chain
 from typing import Final
 
 from supvisors.core.protocol.inputs import ProcessChanged
+from supvisors.core.protocol.limits import PUBLISHED_MAX
 from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory, Publish
 from supvisors.core.shared import Shared
@@ -404,8 +405,10 @@ class EventSequencer:
             source.unsure = None
 
             # No host knows where the run before a reboot ended, so at least one event may be lost.
+            # A faulty peer may already have used the highest number that clients accept.
             if incarnation is not source.incarnations[-1]:
-                incarnation.known = max(incarnation.known, incarnation.published + 1)
+                next_number = min(incarnation.published + 1, PUBLISHED_MAX)
+                incarnation.known = max(incarnation.known, next_number)
 
         if incarnation.published < incarnation.known:
             found = [source.nearest] if source.nearest is not None else []

@@ -8,6 +8,7 @@ import pytest
 
 from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S, TRIES_MAX
 from supvisors.core.protocol.inputs import HistoryReceived, Started
+from supvisors.core.protocol.limits import PUBLISHED_MAX
 from supvisors.core.protocol.messages import EventHistory, PublishedEvent
 from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
 from supvisors.domain.model import AddressState, ProcessEvent, ProcessInfo
@@ -222,6 +223,14 @@ def test_loss_is_announced_if_no_host_knows_where_the_run_before_a_reboot_ended(
     reboot(cluster, 0)
     outputs = answer(cluster, incarnations=(("b2", 0),))
     assert of(EventGap, outputs) == [EventGap("beta", "b1", 2, 2)]
+
+
+def test_no_loss_is_announced_after_the_highest_number_that_clients_accept() -> None:
+    """Clients would reject every snapshot that contains the next number."""
+    cluster = stage("beta", journal_incarnations={"beta": [("b0", PUBLISHED_MAX)]})
+    load(cluster)
+    answer(cluster, incarnations=(("b1", 0),))
+    assert of(EventGap, cluster.outputs) == []
 
 
 def test_last_events_before_a_reboot_are_fetched_after_the_host_was_silent_again() -> None:
