@@ -83,7 +83,14 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.placement import Obstacle, host_for, local_host, obstacle, place_of
+from supvisors.core.reconciler.placement import (
+    Obstacle,
+    drawbacks_of,
+    host_for,
+    local_host,
+    obstacle,
+    place_of,
+)
 from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
@@ -454,27 +461,32 @@ class Moves:
     def _dependents_to_move_for(self, missing: Slot) -> list[Slot]:
         """Return the programs that wait for one that the home lacks, and that justify a move.
 
-        The master must have chosen the home while the hosts with that program were absent.
+        The master must have chosen the home while the hosts with that program were absent, which
+        is so after a failover and at the first start.
         """
+        if missing.run is not None and not is_ended_by_host(missing.run):
+            return []
+
         waiting = [
             slot
             for slot in self._in_own_state(State.STARTABLE)
             if any(unmet.entry == missing.namespec for unmet in slot.unmet)
         ]
+        is_working = any(slot.rule.required and slot.is_serving for slot in self._slots)
 
-        # After a failover. A host that returns must not attract an application that works.
-        if missing.run is not None:
-            required = [slot for slot in waiting if slot.rule.required]
-            return required if is_ended_by_host(missing.run) else []
+        # The application has never run on the other host, and an operator may have chosen this one.
+        if missing.run is None:
+            if is_working or any(map(_is_placed_by_operator, self._slots)):
+                return []
 
-        # At the first start. The choice of an operator stands, and an old release attracts nothing.
-        is_of_old_release = set(missing.candidates) <= set(missing.outdated_hosts)
-        if is_of_old_release or any(map(_is_placed_by_operator, self._slots)):
-            return []
+            # A program that has run here needs the missing one only since a standby was updated.
+            waiting = [slot for slot in waiting if slot.run is None]
 
-        # A program that has run here before needs it only since a standby got a new release.
-        never_run = [slot for slot in waiting if slot.run is None]
-        return [slot for slot in never_run if slot.rule.required or missing.rule.required]
+        # The move is one-way, because a home that lacks a needed program cannot be the fallback.
+        # An optional dependent must therefore not put a required program that works at risk.
+        if missing.rule.required and not is_working:
+            return waiting
+        return [slot for slot in waiting if slot.rule.required]
 
     def _ends_wait_for(self, missing: Slot, cause: Cause) -> bool:
         """Return whether the round of a move would start a missing program and a dependent.
@@ -489,8 +501,16 @@ class Moves:
         for slot in self._in_own_state(State.STARTABLE, State.UNSCHEDULABLE):
             starts[slot.namespec] = start_cause(self._cluster, moved, slot)
 
-        layout = Homes(self._cluster, moved, self._slots).choose(starts)
+        layout = Homes(self._cluster, moved, self._slots).choose_for_start(starts)
+
+        # To a new master, a host that is switched off is only late for a while.
+        if not all(self._cluster.host(name).accepts_starts for name in layout.values()):
+            return False
+
+        # A host that is outdated or unfit is worth the risk only for a required dependent.
         dependents = self._dependents_to_move_for(missing)
+        if any(layout.get(slot.namespec) in drawbacks_of(moved, slot) for slot in self._slots):
+            dependents = [slot for slot in dependents if slot.rule.required]
         return missing.namespec in layout and any(slot.namespec in layout for slot in dependents)
 
     def _in_own_state(self, *states: State) -> list[Slot]:
