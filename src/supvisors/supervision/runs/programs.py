@@ -12,6 +12,7 @@ from supvisors.domain.runs import (
     Defect,
     Disturbance,
     HealthState,
+    Instruction,
     Origin,
     Phase,
     ProgramReport,
@@ -42,8 +43,8 @@ class Program:
         local_stop: the stop that ended its last run. Only `ProgramTable` sets it.
         was_taken: an agent's command has stopped it, and it has not been started here since.
         is_released: since its last start, a probe response has let the master replace it.
-        is_fence_suspended: its last run was alive without self-fencing during the present pause,
-            so the master holds the program on this host. Only `ProgramTable` sets it.
+        is_fence_suspended: its last run was alive while the present pause overrode its
+            `self_fence`, so the master holds the program on this host. Only `ProgramTable` sets it.
         is_autostart_over: `autostart` does not apply until its group is added again.
         has_process, is_running: its active run has a process, and that process is RUNNING.
         spawned_s: when its current or last process was spawned or adopted.
@@ -123,6 +124,7 @@ class ProgramTable:
         self._defects: Mapping[str, Defect] = {}
         self._prepared: Mapping[str, Defect] = {}
         self._paused: Set[str] = frozenset()
+        self._paused_with_self_fence: Set[str] = frozenset()
         self.operator_actions = OperatorActions()
         #: The highest run ID of any program whose record was dropped.
         self._dropped_run_id = 0
@@ -195,9 +197,10 @@ class ProgramTable:
         self._update_suspension(program)
 
     def _update_suspension(self, program: Program) -> None:
-        # A run that ended before this pause, or before a reboot, may have been replaced since.
+        # The master does not hold a program here whose run has ended before this pause, before a
+        # reboot, or before `self_fence` was added. It may have started it elsewhere since.
         run = program.run
-        if run is None or run.self_fence_s or program.namespec not in self._paused:
+        if run is None or run.self_fence_s or program.namespec not in self._paused_with_self_fence:
             program.is_fence_suspended = False
         elif run.is_alive:
             program.is_fence_suspended = True
@@ -234,11 +237,15 @@ class ProgramTable:
         self._prepared = prepared
         self._publish_again(changed)
 
-    def set_paused(self, namespecs: Set[str]) -> None:
-        """Set `is_paused` in the given programs' reports, and clear it in all others."""
-        changed = self._paused ^ namespecs
-        self._paused = namespecs
-        for name in changed:
+    def apply_pauses(self, instructions: Iterable[Instruction]) -> None:
+        """Update `is_paused` in all reports, and `is_fence_suspended` in all programs."""
+        paused = {each.namespec: each for each in instructions if each.is_paused}
+        changed = paused.keys() ^ self._paused
+        self._paused = set(paused)
+        self._paused_with_self_fence = {name for name in paused if paused[name].self_fence_s}
+
+        # `self_fence` can also be added or removed while the pause lasts.
+        for name in changed | self._paused:
             self._update_suspension(self.get(name))
 
         # A standby that has never had the program has nothing to confirm.

@@ -121,7 +121,7 @@ class RunTracker:
         spawned = (each for each in self.programs if each.has_process)
         previous = [(each, self.instruction(each.namespec)) for each in spawned]
         self.conditions.set_instructions(instructions, self._monotonic_s())
-        self.programs.set_paused({e.namespec for e in instructions.programs if e.is_paused})
+        self.programs.apply_pauses(instructions.programs)
         self._managed_stops = None
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
         is_reload = self._rules_digest not in ("", instructions.rules_digest)

@@ -60,3 +60,30 @@ def test_run_that_ended_before_the_pause_does_not_replace_a_permit() -> None:
     runs.instruct(Instructions(programs=PROGRAMS))
     runs.instruct(PAUSED)
     assert startable(runs) == []
+
+
+def with_web_paused_before_it_has_self_fence() -> RunTracker:
+    runs = RunTracker("first", lambda: 5)
+    runs.instruct(Instructions(programs=(replace(WEB, self_fence_s=0, is_paused=True),)))
+    assert runs.start_by_command(WEB.namespec, RunCommand("first", 1)) is None
+    runs.spawned(WEB.namespec)
+    return runs
+
+
+def test_run_that_ended_before_self_fence_was_added_does_not_replace_a_permit() -> None:
+    """The master holds a program only if it had `self_fence` while the unfenced run was alive."""
+    runs = with_web_paused_before_it_has_self_fence()
+    runs.stop_locally(WEB.namespec)
+    runs.gone(WEB.namespec)
+
+    runs.instruct(PAUSED)
+    assert startable(runs) == []
+
+
+def test_run_that_gets_self_fence_during_the_pause_can_be_restarted_without_a_permit() -> None:
+    runs = with_web_paused_before_it_has_self_fence()
+    runs.instruct(PAUSED)
+
+    runs.stop_locally(WEB.namespec)
+    runs.gone(WEB.namespec)
+    assert startable(runs) == [WEB, MIGRATE]
