@@ -120,6 +120,39 @@ def test_resume_starts_no_second_copy_until_the_silent_host_is_confirmed_to_be_o
     assert scenario.recorded("duplicate", DB) == []
 
 
+def test_drain_and_stop_fail_while_a_lost_host_may_run_a_paused_program(scenario: Scenario) -> None:
+    start(scenario)
+    alpha = scenario.supvisors("alpha")
+    alpha.pause("shop")
+    scenario.hosts.signal_host("gamma", signal.SIGSTOP)
+    scenario.wait(lambda: "beta" in scenario.running_on(UNPAUSED), "gamma is declared lost")
+
+    with pytest.raises(Fault, match=r"shop may still be running on gamma.*--confirm-off gamma"):
+        alpha.drain("gamma", True)
+    with pytest.raises(Fault, match=f"{DB} may still be running on gamma"):
+        alpha.stop_application("shop", True)
+
+    scenario.hosts.signal_host("gamma", signal.SIGCONT)
+    scenario.wait(lambda: not scenario.running_on(DB), "the recorded stop takes effect")
+    assert scenario.starts(DB) == 1
+
+
+def test_stop_fails_if_a_lost_host_could_have_started_the_paused_program_again(
+    scenario: Scenario,
+) -> None:
+    start(scenario)
+    alpha = scenario.supvisors("alpha")
+    alpha.pause("shop")
+    scenario.supervisor("gamma").stopProcess(DB)
+    scenario.wait_shown(DB, "STOPPED")
+    scenario.hosts.signal_host("gamma", signal.SIGSTOP)
+    scenario.wait_silent("gamma")
+
+    with pytest.raises(Fault, match=f"{DB} may still be running on gamma"):
+        alpha.stop_all_applications(True)
+    scenario.hosts.kill_host("gamma")
+
+
 def test_second_drain_warns_and_a_pause_that_comes_too_late_changes_nothing(
     scenario: Scenario,
 ) -> None:

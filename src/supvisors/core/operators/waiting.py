@@ -16,7 +16,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain import texts
-from supvisors.core.explain.pauses import why_not_in_effect
+from supvisors.core.explain.pauses import release_hint, why_not_in_effect
 from supvisors.core.protocol.inputs import RequestId
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CompleteRequest
@@ -29,7 +29,7 @@ from supvisors.core.protocol.records import (
     RunRecord,
 )
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, Slot, SlotOutcome, State
-from supvisors.core.reconciler.pauses import is_unconfirmed
+from supvisors.core.reconciler.pauses import is_unconfirmed, unreachable_unfenced_host
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState, application_of
 from supvisors.domain.notice import with_details
@@ -101,11 +101,11 @@ class WaitingRequests:
         self._waits: list[_Wait] = []
 
     def applications_on(self, host: str) -> list[str]:
-        """Return the applications that have a live run on a host, or wait for it to return."""
+        """Return the applications that may have a live run on a host, or wait for it to return."""
         outcomes = (
             each
             for each in self._control_loop.of_host(host)
-            if _runs_on(each, host) or each.status.reason is Reason.HOST_SHUT_DOWN
+            if self._may_run_on(each, host) or each.status.reason is Reason.HOST_SHUT_DOWN
         )
         names = {application_of(outcome.slot.namespec) for outcome in outcomes}
         return sorted(filter(self._slots.is_managed, names))
@@ -258,7 +258,7 @@ class WaitingRequests:
                     if (
                         is_leaving
                         or _is_caused_by(wait, outcome)
-                        or _runs_on(outcome, request.names[0])
+                        or self._may_run_on(outcome, request.names[0])
                     ):
                         yield outcome
         elif request.action in _OF_ALL_APPLICATIONS:
@@ -388,6 +388,12 @@ class WaitingRequests:
         host = self._slots.hosts.get(run.address)
         return host is not None and host.state in (HostState.REPORTING, HostState.LATE)
 
+    def _may_run_on(self, outcome: SlotOutcome, host: str) -> bool:
+        return _runs_on(outcome, host) or self._unreachable_unfenced_host(outcome.slot) == host
+
+    def _unreachable_unfenced_host(self, slot: Slot) -> str:
+        return unreachable_unfenced_host(self._slots.cluster(may_act=False), slot)
+
     def _is_reported(self, outcome: SlotOutcome, run: RunRecord) -> bool:
         """Return whether the host's own report of a run has caught up with the master's table.
 
@@ -428,6 +434,13 @@ class WaitingRequests:
         left = texts.left_running(slot, is_drain=request.action == "drain")
         if left and request.action in (*_RESTARTS, "drain"):
             return left
+
+        # Its host was lost during a pause, so the drain cannot start it elsewhere.
+        if request.action == "drain" and (unreachable := self._unreachable_unfenced_host(slot)):
+            return (
+                f"{application_of(name)} may still be running on {unreachable}, which cannot be "
+                f"reached. Hint: {release_hint(slot)}"
+            )
 
         if request.healthy_s and _has_crashed_since(wait, outcome):
             return f"{name} exited after its restart. Hint: run 'supvisors tail {name}'"
@@ -484,7 +497,8 @@ class WaitingRequests:
     def _stop_problem(self, outcome: SlotOutcome, hosts: str) -> str:
         slot = outcome.slot
         if not hosts:
-            return ""
+            unreachable = self._unreachable_unfenced_host(slot)
+            return _unconfirmed_stop(slot.namespec, unreachable) if unreachable else ""
         if not _is_ending(outcome):
             by = texts.describe(slot.desired.start)
             return f"{slot.namespec} was not stopped, because a later command overrides this: {by}"
@@ -494,10 +508,14 @@ class WaitingRequests:
             return f"{slot.namespec} has not stopped, because {link}. Hint: repair that link"
         if any(map(self._is_reachable, slot.live_runs)):
             return f"{slot.namespec} did not stop in time on {hosts}. Hint: check the process log"
-        return (
-            f"{slot.namespec} may still be running on {hosts}, which cannot be reached. The stop "
-            "is recorded, and takes effect when that host is back"
-        )
+        return _unconfirmed_stop(slot.namespec, hosts)
+
+
+def _unconfirmed_stop(namespec: str, hosts: str) -> str:
+    return (
+        f"{namespec} may still be running on {hosts}, which cannot be reached. The stop is "
+        "recorded, and takes effect when that host is back"
+    )
 
 
 def _last_written(request: Request, desired: DesiredState) -> Cause:

@@ -14,7 +14,7 @@ host until the host has confirmed that end, or an operator confirms that the hos
 from __future__ import annotations
 
 from supvisors.core.protocol.records import RunRecord
-from supvisors.core.reconciler.model import Application, Cluster, Slot
+from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
     Distribution,
@@ -53,6 +53,19 @@ def held_host(application: Application, slot: Slot) -> str:
 
     # A nightly job may have last run before its application moved.
     if run is None or (slot.home and run.address not in slot.home):
+        return ""
+    return run.address
+
+
+def unreachable_unfenced_host(cluster: Cluster, slot: Slot) -> str:
+    """Return the unreachable host on which a program may run because of a pause, or ''.
+
+    The last known run may have ended, because that host can start another without a permit.
+    """
+    run = slot.run
+    if run is None or not run.is_fence_suspended:
+        return ""
+    if cluster.host(run.address).state in (HostState.REPORTING, HostState.SHUT_DOWN):
         return ""
     return run.address
 
