@@ -103,7 +103,7 @@ from supvisors.core.reconciler.runs import (
 )
 from supvisors.domain.immutable import immutable, replace
 from supvisors.domain.model import ConciliationStrategy
-from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, Phase
+from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, Phase, ProgramKind
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
@@ -472,7 +472,8 @@ class Moves:
             for slot in self._in_own_state(State.STARTABLE)
             if any(unmet.entry == missing.namespec for unmet in slot.unmet)
         ]
-        is_working = any(slot.rule.required and slot.is_serving for slot in self._slots)
+        required = (each for each in self._outcomes if each.slot.rule.required)
+        is_working = any(map(_serves_in_home, required))
 
         # The application has never run on the other host, and an operator may have chosen this one.
         if missing.run is None:
@@ -853,6 +854,24 @@ def _ties_to_home(slot: Slot) -> bool:
 
     # It runs, but could not start in the next home.
     return bool(slot.live_runs and (slot.desired.is_disabled or slot.unmet_outside))
+
+
+def _serves_in_home(outcome: SlotOutcome) -> bool:
+    """Return whether a program runs, or is a service that is between two runs in its home.
+
+    A rolling restart or a single crash leaves such a gap. Whether the service's own failures move
+    the application is decided by `_has_failed_in_home`.
+    """
+    slot = outcome.slot
+    if slot.is_serving:
+        return True
+    if not slot.rule.is_service or slot.kind is ProgramKind.FLOATING_ADDRESS:
+        return False
+
+    # A one-shot program has done its work, and no further run follows.
+    if slot.completed_run and outcome.own_status.state not in IN_PROGRESS:
+        return False
+    return slot.run is not None and slot.run.address in (slot.home or ())
 
 
 def _is_placed_by_operator(slot: Slot) -> bool:
