@@ -868,8 +868,9 @@ def _serves_in_home(outcome: SlotOutcome) -> bool:
     if not slot.rule.is_service or slot.kind is ProgramKind.FLOATING_ADDRESS:
         return False
 
-    # A one-shot program has done its work, and no further run follows.
-    if slot.completed_run and outcome.own_status.state not in IN_PROGRESS:
+    # No further run follows if it has completed, is disabled, or has reached its `restart_limit`.
+    status = outcome.own_status
+    if status.state not in IN_PROGRESS and status.reason is not Reason.BACK_OFF:
         return False
     return slot.run is not None and slot.run.address in (slot.home or ())
 

@@ -242,6 +242,38 @@ def test_definition_that_only_the_lost_host_had_is_ignored() -> None:
     ]
 
 
+def shop_on_a_standby_without_its_database(cache_rules: str = "") -> Shop:
+    """Return a shop that has failed over to gamma, where only `cache` and `mail` can run."""
+    rules = (
+        '<program name="db"><required>true</required></program>'
+        f'<program name="cache"><required>true</required>{cache_rules}</program>'
+        '<program name="web"><requires>:db</requires></program>'
+    )
+    shop = Shop("db cache web mail", rules, only={"db": ["beta"]}).started()
+    shop.run_for(40)
+    shop.lose("beta")
+    shop.run_for(60)
+    shop.come_back("beta")
+    shop.run_for(30)
+    assert shop.where("shop:cache") == shop.where("shop:mail") == ("gamma",)
+    return shop
+
+
+def test_home_that_lacks_a_program_is_kept_while_a_required_service_backs_off() -> None:
+    shop = shop_on_a_standby_without_its_database()
+    for _ in range(2):
+        shop.report_states("shop:cache", "gamma", S.EXITED, expected=False)
+        shop.run_for(8)
+    assert shop.path("mail") == ["beta", "gamma"]
+
+
+def test_home_that_lacks_a_program_is_left_when_no_required_service_will_run_again() -> None:
+    shop = shop_on_a_standby_without_its_database("<restart_limit>0</restart_limit>")
+    shop.report_states("shop:cache", "gamma", S.EXITED, expected=False)
+    shop.run_for(20)
+    assert shop.where("shop:db") == shop.where("shop:web") == ("beta",)
+
+
 def test_failover_prefers_the_host_that_defines_all_programs_as_predicted() -> None:
     shop = Shop("web worker", only={"web": ["beta", "delta"]}).started()
     predicted = try_loss(shop.core.view(), shop.core.snapshot, "beta")
