@@ -606,6 +606,7 @@ class Agent:
             backups=BackupFile(self._core.backups, settings.cluster_name),
             availability=self._events.availability.of,
             why_application=self._core.why_application,
+            may_run_unreported=self._core.may_run_unreported,
             read_events=self._events.read_period,
             down_now=self._events.history.down_now,
             local_host=self._name(),

@@ -555,6 +555,10 @@ class Core:
         """Return the status of each process of an application; empty for an unknown name."""
         return self._orchestrator.views.why_application(name)
 
+    def may_run_unreported(self, namespec: str) -> bool:
+        """Return whether a pause lets a self-fenced program run on a host that is unreachable."""
+        return self._orchestrator.views.may_run_unreported(namespec)
+
     def local_run(self, namespec: str) -> Run | None:
         """Return the last run of a program on this host, or None if it has had none."""
         return self._tap.run(namespec)

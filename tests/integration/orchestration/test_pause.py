@@ -150,6 +150,10 @@ def test_stop_fails_if_a_lost_host_could_have_started_the_paused_program_again(
 
     with pytest.raises(Fault, match=f"{DB} may still be running on gamma"):
         alpha.stop_all_applications(True)
+    with pytest.raises(Fault, match=f"{DB} may still be running on gamma"):
+        alpha.stop_application("shop", True)
+    with pytest.raises(Fault, match=f"{DB} may still be running on gamma"):
+        alpha.stop_process(DB, True)
     scenario.hosts.kill_host("gamma")
 
 

@@ -505,4 +505,5 @@ def _context(agent: Agent) -> handlers.CommandContext:
             setting.limits.auto_fence, policy.starting, policy.conciliation
         ),
         rules_checker=_RulesFile(agent.host),
+        may_run_unreported=agent.core.may_run_unreported,
     )

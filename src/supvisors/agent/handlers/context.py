@@ -170,6 +170,7 @@ class CommandContext:
         role: the caller's role. Only HTTP callers can have `operate`.
         availability: see `Availability.of`.
         why_application: returns the status of each process of an application, by namespec.
+        may_run_unreported: see `Core.may_run_unreported`.
         read_events: see `read_period`.
         down_now: the applications that were Down in the latest sample of their health.
     """
@@ -192,6 +193,7 @@ class CommandContext:
     role: Role = Role.ADMIN
     availability: Callable[[str, int], Mapping[int, Durations] | None] = lambda _name, _now_ms: None
     why_application: Callable[[str], Mapping[str, SlotStatus | None]] = lambda _name: {}
+    may_run_unreported: Callable[[str], bool] = lambda _namespec: False
     read_events: Callable[[int, int | None], Awaitable[PeriodEvents]] = _no_events
     down_now: Sequence[str] = ()
     local_host: str = ""

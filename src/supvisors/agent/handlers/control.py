@@ -331,7 +331,8 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
         lookup.desired_state(context.view, "process", each) == "stopped" for each in targets
     )
     runs = any(status.addresses for status in _processes_of(context, name))
-    if not is_planned and not runs and is_held:
+    may_run = runs or any(map(context.may_run_unreported, targets))
+    if not is_planned and not may_run and is_held:
         raise CommandRejectedError(
             "NOT_RUNNING",
             f"no process of {name} is running or due to start: there is nothing to stop",
@@ -525,10 +526,12 @@ def _check_no_agent(targets: Sequence[str]) -> None:
 
 
 def _may_start(context: CommandContext, name: str) -> bool:
-    """Return whether the cluster might still start a process that is not running.
+    """Return whether a process that is not known to be running might still be started.
 
-    If so, a stop command is useful, because it prevents that start.
+    If so, a stop command is useful, because it prevents or ends that start.
     """
+    if context.may_run_unreported(name):
+        return True
     if any(name in plan.active or name in plan.waiting for plan in context.view.plans):
         return True
     is_managed = context.rules.is_managed(name.partition(":")[0])

@@ -36,6 +36,7 @@ from supvisors.core.reconciler.model import (
     SlotOutcome,
     State,
 )
+from supvisors.core.reconciler.pauses import unreachable_unfenced_host
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import LostHostState, Process
@@ -442,6 +443,12 @@ class Views:
             return None
         maximum = len(self._slots.processes_of(program))
         return program, min(scale.count, maximum) if scale else maximum, maximum
+
+    def may_run_unreported(self, namespec: str) -> bool:
+        """Return whether a pause lets a self-fenced program run on a host that is unreachable."""
+        cluster = self.cluster()
+        outcomes = self._control_loop.of_program(namespec).values()
+        return any(unreachable_unfenced_host(cluster, each.slot) for each in outcomes)
 
     def why_application(self, name: str) -> dict[str, SlotStatus | None]:
         """Return the status of each process of an application, by namespec.

@@ -337,7 +337,7 @@ class WaitingRequests:
         slot = outcome.slot
         state = outcome.status.state
         run = slot.run
-        if run is not None and not self._is_reported(outcome, run):
+        if run is not None and self._awaits_report(wait, outcome, run):
             return False
 
         # A stop waits until the runs have ended, unless a later start has overridden it.
@@ -374,6 +374,16 @@ class WaitingRequests:
             return run is not None and run.has_started and not run.awaits_readiness
 
         return state not in IN_PROGRESS
+
+    def _awaits_report(self, wait: _Wait, outcome: SlotOutcome, run: RunRecord) -> bool:
+        """Return whether the result of a request depends on the next report of a run's host."""
+        if not self._is_reported(outcome, run):
+            return True
+
+        # A late host may have started a paused program. It soon either reports or is declared lost.
+        if wait.request.action in (*_STOPS, "drain") and self._is_reachable(run):
+            return bool(self._unreachable_unfenced_host(outcome.slot))
+        return False
 
     def _has_move_settled(self, outcome: SlotOutcome) -> bool:
         """Return whether `move` or `conciliate --keep` has left a single copy, or cannot."""
