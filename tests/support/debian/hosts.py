@@ -142,9 +142,13 @@ class Host:
             variables |= self._download_settings()
         else:
             namespaces.append("--net")
+
+        # A shutdown stops all processes for a moment. As their parent, nsenter would then stop
+        # itself for good, and systemd would wait for its unreaped child. So a shell is the parent.
         done = subprocess.run(
             [
-                *("nsenter", f"--target={self._init_pid}", *namespaces),
+                *("nsenter", "--no-fork", f"--target={self._init_pid}", *namespaces),
+                *("sh", "-c", '"$@"; exit', "sh"),
                 *("runuser", "--login", user, f"--whitelist-environment={','.join(variables)}"),
                 f"--command=set -eo pipefail\n{script}",
             ],
