@@ -20,6 +20,7 @@ from supvisors.plugin.config import config_hook
 from supvisors.plugin.config.own_instance import own_instance
 from supvisors.plugin.config.rule_sections import sections_of
 from supvisors.plugin.control.fitness import Fitness
+from supvisors.plugin.control.forking import fork_stoppable
 from supvisors.plugin.control.process_hooks import hooks_of, monotonic_ns
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
@@ -198,9 +199,12 @@ class Assembly:
         left_stops = self._guard.wrap(self._left_stops, dict[str, Any]())
 
         def fork_unless_stopped() -> int:
-            if (hooks := hooks_of(self._spawning)) and hooks.namespec in left_stops():
+            hooks = hooks_of(self._spawning)
+            if hooks is None:
+                return fork()
+            if hooks.namespec in left_stops():
                 raise OSError(errno.ECANCELED, os.strerror(errno.ECANCELED))
-            return fork()
+            return fork_stoppable(fork, hooks.process.config.stopsignal)
 
         def stop_and_reap(*arguments: Any, **keywords: Any) -> None:
             fence()  # a process that its guard has killed must not count as crashed

@@ -385,8 +385,8 @@ class LiveHost:
     def wait_executed(self, supervisord_pid: int | None = None) -> None:
         """Wait until every child of supervisord has called `exec`.
 
-        Before that, a child still has supervisord's signal handlers. A SIGTERM would be lost, and
-        supervisord would wait for `stopwaitsecs`. During the `exec`, the command line is empty.
+        Before that, a child still has supervisord's command line and signal handlers. Without the
+        plugin, it would even lose its stop signal. During the `exec`, the command line is empty.
         """
         own_pid = supervisord_pid or self.pid
         own = command_line(own_pid)
