@@ -14,6 +14,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
+from tests.support.cli.harness import run
 from tests.support.live.cluster import pause
 from tests.support.live.harness import alive, descriptors, wait_for, wait_program
 from tests.support.live.health_checks import (
@@ -213,6 +214,28 @@ def test_stop_by_an_operator_cancels_a_health_restart(shop: Shop, stop: str) -> 
         os.kill(pid, signal.SIGKILL)
     wait_for(lambda: shop.pid("stubborn") != pid)
     assert shop.host.info("shop:stubborn")["statename"] == "STOPPED"
+
+
+def test_why_names_the_failed_check_while_the_process_is_stopping(shop: Shop) -> None:
+    shop.file("stubborn.sick").unlink(missing_ok=True)
+    shop.start("stubborn")
+    pid = shop.pid("stubborn")
+    wait_program(pid, "sleep")
+
+    def explanation() -> str:
+        return run("why", "shop:stubborn", "-c", shop.host.conf).stdout
+
+    shop.file("stubborn.sick").touch()
+    try:
+        wait_for(lambda: "shop:stubborn is STOPPING on " in explanation(), explanation, every_s=0.2)
+        _, cause, reason, *_ = explanation().splitlines()
+    finally:
+        shop.host.rpc().supervisor.stopProcess("shop:stubborn", False)
+        os.kill(pid, signal.SIGKILL)
+    shop.host.wait_state("shop:stubborn", "STOPPED")
+
+    assert cause.startswith("Cause:    shop:stubborn is unhealthy on ")
+    assert reason.split()[0] == "liveness"
 
 
 @long
