@@ -381,7 +381,9 @@ class WaitingRequests:
             return True
 
         # A late host may have started a paused program. It soon either reports or is declared lost.
-        if wait.request.action in (*_STOPS, "drain") and self._is_reachable(run):
+        host = self._slots.hosts.get(run.address)
+        is_late = host is not None and host.state is HostState.LATE
+        if is_late and wait.request.action in (*_STOPS, "drain"):
             return bool(self._unreachable_unfenced_host(outcome.slot))
         return False
 
