@@ -11,35 +11,43 @@ import os
 import signal
 from collections.abc import Callable
 from contextlib import suppress
+from typing import Final
+
+#: The stop signals for which the child drops supervisord's handler at once. Two others keep it
+#: until `exec`. SIGQUIT would dump a core of supervisord's memory, with the secrets of all
+#: programs. SIGUSR2 would let a log rotation's `pkill -USR2 supervisord` kill the new process.
+_SAFE_STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 def fork_stoppable(fork: Callable[[], int], stop_signal: int) -> int:
     """Call `fork`, and return its result: 0 in the child, and the child's PID in the parent.
 
-    From then on, `stop_signal` has its default effect on the child, whether it is sent to its PID
-    or to its process group. Other signals keep supervisord's handlers until `exec`, so that
-    `pkill -USR2 supervisord` during a log rotation cannot kill a program that is just starting.
+    Args:
+        stop_signal: the program's `stopsignal`. Supervisor also accepts 0, which is no signal.
 
     Raises:
         OSError: `fork` has failed.
     """
-    # Supervisor accepts `stopsignal = 0`, with which a stop only waits for the program.
-    if stop_signal not in signal.valid_signals():
-        return fork()
-
-    # The child inherits supervisord's handler, which would discard the signal. The kernel keeps a
-    # blocked signal until the child has removed that handler.
-    has_handler = callable(signal.getsignal(stop_signal))
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, [stop_signal])
-    try:
+    if stop_signal in _SAFE_STOP_SIGNALS:
+        pid = _fork_without_handler(fork, stop_signal)
+    else:
         pid = fork()
-        if pid == 0 and has_handler:
-            signal.signal(stop_signal, signal.SIG_DFL)
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     # `stopasgroup` sends the signal to a group that the child may not have created yet.
     if pid != 0:
         with suppress(OSError):  # it has called `exec`, so it has created the group
             os.setpgid(pid, pid)
     return pid
+
+
+def _fork_without_handler(fork: Callable[[], int], number: int) -> int:
+    # The child inherits supervisord's handler, which would discard the signal. The kernel keeps a
+    # blocked signal until the child has removed that handler.
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, [number])
+    try:
+        pid = fork()
+        if pid == 0:
+            signal.signal(number, signal.SIG_DFL)
+        return pid
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
