@@ -243,12 +243,17 @@ class Operator:
         if number == "TERM":  # Redis ignores HUP
             self._expect_interruption(programs)
 
-        if self.rng.random() < 0.5:
-            self._run_on(hosts, f"supervisorctl signal {number} {name}")
-            return
+        # The signal ends all other programs. gunicorn only reloads its workers on HUP.
+        survivors = (":floating_address", *((":redis", ":web") if number == "HUP" else ()))
+        old = {copy for copy in self._copies(programs) if not copy.namespec.endswith(survivors)}
 
-        old = {c for c in self._copies(programs) if not c.namespec.endswith(":floating_address")}
-        if self._supvisors(f"signal {number} {name}") and number == "TERM":
+        if self.rng.random() < 0.5:
+            has_succeeded = self._run_on(hosts, f"supervisorctl signal {number} {name}")
+            old = {copy for copy in old if copy.host in hosts}
+        else:
+            has_succeeded = self._supvisors(f"signal {number} {name}")
+
+        if has_succeeded:
             until_s = time.monotonic() + SIGNAL_S
             while old & self._copies(programs) and time.monotonic() < until_s:
                 pause(0.2)
@@ -304,7 +309,8 @@ class Operator:
         name = self.rng.choice(["", self.expected.correct.shop])
         if self._supvisors(f"pause {name}"):
             check = self.cluster.query(self._any_host(), "supvisors status --check")
-            self._require(check.status != 0, "nothing warns about the pause")
+            is_shown = check.status != 0 and "supvisors resume" in check.output
+            self._require(is_shown, "nothing warns about the pause")
 
     def backup(self) -> None:
         self._succeed_if_calm("cluster backup /srv/shared/backup.json")
@@ -384,7 +390,7 @@ COMMANDS: Final[dict[Action, int]] = {
     Operator.start: 2,
     Operator.restart: 3,
     Operator.start_everything: 3,
-    Operator.run_job: 1,
+    Operator.run_job: 3,
     Operator.supervisorctl_stop: 3,
     Operator.supervisorctl_start: 2,
     Operator.supervisorctl_restart: 4,

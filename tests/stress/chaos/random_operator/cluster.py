@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -122,6 +123,11 @@ class ShopCluster:
         lines = (self._directory / "shared/jobs").read_text().splitlines()
         return [(namespec, float(time_s)) for namespec, time_s in map(str.split, lines)]
 
+    def last_health_request(self) -> str:
+        """Return the path of the last health check that a web server has logged, or ''."""
+        paths = re.findall(r'"GET (/health\S*)', (self._directory / "shared/requests").read_text())
+        return str(paths[-1]) if paths else ""
+
     def seems_settled(self, host: str) -> bool:
         """Return whether a host shows neither a warning nor work in progress."""
         status = status_of(self._hosts[host])
@@ -210,10 +216,10 @@ class ShopCluster:
 @contextmanager
 def shop_cluster(directory: Path, checkout: Path) -> Iterator[ShopCluster]:
     """Boot three hosts, and join them with `init` and `join` from the sources of a checkout."""
-    jobs = directory / "shared/jobs"
-    jobs.parent.mkdir(parents=True)
-    jobs.touch()
-    jobs.chmod(0o666)  # the report runs as www-data
+    (directory / "shared").mkdir(parents=True)
+    for log in directory / "shared/jobs", directory / "shared/requests":
+        log.touch()
+        log.chmod(0o666)  # the report and the web server run as www-data
 
     with ExitStack() as stack:
         root = debian_root("drill", PACKAGES)

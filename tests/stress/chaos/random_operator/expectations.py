@@ -148,6 +148,14 @@ class Expectations:
         needed = ("redis", "web", "floating_address")
         return held.isdisjoint(f"{each.shop}:{name}" for each in self.loaded for name in needed)
 
+    def allows_last_health_request(self, path: str) -> bool:
+        """Return whether a path may be the last that a settled cluster's checks have requested.
+
+        The edit of a check restarts nothing, so only its requests show that it has been loaded.
+        """
+        paths = {release.liveness_path for release in self.loaded}
+        return path in paths or "" in paths or not self.must_serve()
+
     def differences(self, copies: Collection[Copy]) -> Iterator[str]:
         """Yield how the processes of all three hosts differ from the expected ones."""
         defined = {(p.namespec, p.version) for each in self.loaded for p in each.programs()}
@@ -177,6 +185,16 @@ class Expectations:
 
     def check_jobs(self, runs: Sequence[tuple[str, float]]) -> None:
         """Raise `BrokenPromiseError` unless each run has a due time or a request of its own."""
+        self._reasons_for(runs)
+
+    def drop_unused_requests(self, runs: Sequence[tuple[str, float]]) -> None:
+        """Once the cluster has settled, keep an old request from excusing a later run."""
+        used = self._reasons_for(runs)
+        for namespec, times_s in self.requests_s.items():
+            times_s[:] = [at_s for at_s in times_s if (namespec, at_s) in used]
+
+    def _reasons_for(self, runs: Sequence[tuple[str, float]]) -> set[tuple[str, float]]:
+        """Return the due times and requests that have caused the runs, with their namespecs."""
         used: set[tuple[str, float]] = set()
         for namespec, run_s in runs:
             reasons_s = [*self._due_times_s(namespec, run_s), *self.requests_s[namespec]]
@@ -186,6 +204,7 @@ class Expectations:
             if not unused_s:
                 raise BrokenPromiseError(Promise.JOBS, f"{namespec} has run at {_clock(run_s)}")
             used.add((namespec, unused_s[0]))
+        return used
 
     def _due_times_s(self, namespec: str, run_s: float) -> Iterator[float]:
         """Yield the due times that a run may serve. Only the last missed one is made up."""

@@ -80,6 +80,7 @@ class Inspector:
         copies = self._cluster.observer.copies()
         self._redis = {each for each in copies if each.namespec.endswith(":redis")}
         self._expected.has_started(each.namespec for each in copies)  # whatever was undecided
+        self._expected.drop_unused_requests(self._cluster.job_runs())
         self._expected.may_redis_restart = False
         self._expected.is_calm = True
 
@@ -158,6 +159,10 @@ class Inspector:
         yield from (f"{copy} has just started or ended" for copy in copies ^ before)
         if self._expected.must_serve() and not self._serving_host():
             yield "the shop accepts no order with the last successful release"
+
+        path = self._cluster.last_health_request()
+        if not self._expected.allows_last_health_request(path):
+            yield f"the liveness check of the last successful release has not replaced {path}"
 
     def _serving_host(self) -> str:
         """Return the host that accepts orders with an expected release, or ''."""

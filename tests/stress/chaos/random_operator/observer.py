@@ -31,10 +31,8 @@ class Copy(NamedTuple):
 
 
 def are_forbidden_together(one: Copy, other: Copy) -> bool:
-    """Return whether two hosts hold one address, or run one program of the self-fenced shop."""
-    if one.host == other.host:
-        return False
-    if one.version in ADDRESSES and one.version == other.version:
+    """Return whether two hosts hold one address, or a program of the shop runs twice anywhere."""
+    if one.host != other.host and one.version in ADDRESSES and one.version == other.version:
         return True
     return one.namespec == other.namespec and one.namespec.startswith("shop")
 

@@ -22,6 +22,8 @@ POOL_SIZE: Final = 3
 UNMANAGED: Final = "logger:logger"
 _IDLE: Final = "sleep infinity"
 _LOG_RUN: Final = "echo $SUPERVISOR_GROUP_NAME:$SUPERVISOR_PROCESS_NAME $(date +%%s.%%N)"
+_LOG_REQUESTS: Final = "--access-logfile /srv/shared/requests"
+_WEB_URL: Final = "http://127.0.0.1:8000"
 
 
 class Quality(StrEnum):
@@ -74,6 +76,12 @@ class Release:
     def members(self) -> list[str]:
         return self.group["programs"].split(", ")
 
+    @property
+    def liveness_path(self) -> str:
+        """The path that the liveness check requests from the web server, or '' if there is none."""
+        check = self.sections["program:web"].get("liveness", "").partition(" ")[0]
+        return check.partition(f"http={_WEB_URL}")[2]
+
     def programs(self) -> Iterator[Program]:
         if address := self.group.get("floating_address"):
             yield Program(f"{self.shop}:floating_address", address)
@@ -114,7 +122,7 @@ def first_release() -> Release:
 
     # Redis would overwrite its environment with its title.
     release.define("redis", command=f"{parser['program:redis']['command']} --set-proc-title no")
-    release.define("web")
+    release.define("web", command=f"{parser['program:web']['command']} {_LOG_REQUESTS}")
     release.define("worker")
     release.define("report", command=_logged(parser["program:report"]["command"]))
     release.define(
@@ -185,7 +193,7 @@ def _change_check(release: Release, rng: random.Random) -> None:
     if "liveness" in web and rng.random() < 0.3:
         del web["liveness"]
     else:
-        web["liveness"] = f"http=http://127.0.0.1:8000/health?{release.number} period=2"
+        web["liveness"] = f"http={_WEB_URL}/health?{release.number} period=2"
 
 
 def _change_address(release: Release, rng: random.Random) -> None:
@@ -217,7 +225,7 @@ def _rename_group(release: Release, rng: random.Random) -> None:
 def _break_web(release: Release, rng: random.Random) -> None:
     command = release.sections["program:web"]["command"]
     defects = [
-        {"command": f"{command}:missing"},
+        {"command": command.replace(" shop ", " shop:missing ")},
         {"command": f"timeout --signal KILL 2 {command}"},
         {"command": f"/opt/missing/{command}"},
         {"directory": "/srv/missing"},

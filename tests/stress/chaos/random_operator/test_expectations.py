@@ -83,12 +83,38 @@ def test_extra_run_of_a_job_needs_a_request(expected: Expectations, runs_s: list
     expected.check_jobs(runs)
 
 
+def test_unused_request_does_not_excuse_a_run_after_the_next_inspection(
+    expected: Expectations,
+) -> None:
+    runs = [("shop:report", DAY_S + 11)]
+    expected.requests_s["shop:report"] += [DAY_S + 10, DAY_S + 20]
+
+    expected.drop_unused_requests(runs)
+
+    expected.check_jobs(runs)
+    with pytest.raises(BrokenPromiseError, match="due or requested"):
+        expected.check_jobs([*runs, ("shop:report", DAY_S + 900)])
+
+
+def test_deployed_liveness_check_must_replace_the_old_one(expected: Expectations) -> None:
+    release = first_release()
+    release.sections["program:web"]["liveness"] = "http=http://127.0.0.1:8000/health?1 period=2"
+    assert expected.allows_last_health_request("/health")
+
+    expected.has_deployed(release)
+
+    assert expected.allows_last_health_request("/health?1")
+    assert not expected.allows_last_health_request("/health")
+
+
 def test_only_the_shop_and_its_address_must_never_overlap() -> None:
     address = Copy("shop:floating_address", ADDRESSES[0], "alpha", 1)
     renamed = address._replace(namespec="shop2:floating_address", host="beta")
     unfenced = Copy("pool:pool_0", "0", "alpha", 1)
     assert are_forbidden_together(WEB, WEB._replace(host="beta"))
+    assert are_forbidden_together(WEB, WEB._replace(process_group=2))
     assert are_forbidden_together(address, renamed)
+    assert not are_forbidden_together(address, renamed._replace(host="alpha"))
     assert not are_forbidden_together(unfenced, unfenced._replace(host="beta"))
 
 
