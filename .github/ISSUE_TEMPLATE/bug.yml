@@ -21,7 +21,7 @@ body:
       description: >-
         Run `supvisors debug dump > dump.txt` on the host that `supvisors status` marks as master,
         if possible before you repair anything, and attach the file. It contains no keys, tokens or
-        command lines. If the command fails, paste its error message.
+        command lines. With the demo, add the `-c` option that it prints. If the command fails, paste its error message.
     validations:
       required: true
   - type: textarea
@@ -38,4 +38,4 @@ body:
       label: Configuration and logs
       description: >-
         Attach the sections of the affected programs, the output of `supvisors history --verbose`,
-        and the log of the program `supvisors`.
+        and the agent's log from `supvisors tail supvisors --bytes 65536`.
