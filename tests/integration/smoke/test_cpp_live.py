@@ -18,5 +18,4 @@ def follow() -> str:
 
 
 def test_cpp_client_misses_no_event_across_restarts(camera_host: LiveHost, follow: str) -> None:
-    cursor = str(camera_host.directory / "cursor")
-    assert_no_event_is_missed(camera_host, (follow, str(camera_host.event_port), cursor), 0)
+    assert_no_event_is_missed(camera_host, [follow], 0)

@@ -23,7 +23,5 @@ INTERRUPTED = 128 + signal.SIGINT
 
 
 def test_java_client_misses_no_event_across_restarts(camera_host: LiveHost) -> None:
-    port = str(camera_host.event_port)
-    cursor = str(camera_host.directory / "cursor")
-    java = ("java", "-cp", str(jar()), FOLLOW_CLUSTER, port, cursor)
+    java = ("java", "-cp", str(jar()), FOLLOW_CLUSTER)
     assert_no_event_is_missed(camera_host, (sys.executable, "-c", HEED_CTRL_C, *java), INTERRUPTED)
