@@ -1,8 +1,9 @@
 """Forks a program's process so that a stop reaches it even before it has called `exec`.
 
 Under plain Supervisor such a stop is lost, and the program runs until `stopwaitsecs` have passed.
-That takes a script that stops a program right after its start. A cluster does the same whenever a
-stop, a drain or a move overtakes a start, and everything that is ordered after the stop would wait.
+On a single host, this happens only if a script stops a program right after its start. In a cluster,
+it can happen whenever a stop, a drain or a move overtakes a start, and everything that is ordered
+after the stop would then wait.
 """
 
 from __future__ import annotations
