@@ -172,13 +172,13 @@ class ProcessDiagnosis:
         yield from self._splits()
 
     def _recovering(self) -> Iterator[Finding]:
-        """Yield a finding for each process that has failed, and has not been ready since."""
+        """Yield a finding for each process that has not been ready since a failure or a boot."""
         applications = {each.application_name: each for each in self._publisher.applications()}
         for process in filter(_may_be_starting, self._processes.unsorted()):
             for address in process.alive:
                 if self._is_recovering(process, address):
                     where = address.name
-                    reason = f"it has failed, and is not ready yet on {where}"
+                    reason = f"it has been started again on {where}, but is not ready yet"
                     found = _about(
                         process, ProblemCause.PROCESS_FAILED, "is down", None, reason, where
                     )
