@@ -19,6 +19,8 @@ from supvisors.domain.model import (
     HealthLevel,
     ProcessEvent,
     ProcessState,
+    SupvisorsState,
+    SupvisorsStatus,
     namespec,
 )
 from supvisors.domain.runs import STABLE_S
@@ -40,6 +42,8 @@ PAUSED_LOOP_GAP_MS: Final = 48 * 3_600_000
 FETCHED_AFTER_MS: Final = 3000
 #: These entries are derived from stored records, so an agent may offer the same one many times.
 UPDATE_KIND: Final = "update"
+
+_STARTING_UP: Final = (SupvisorsState.INITIALIZATION, SupvisorsState.DEPLOYMENT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,6 +157,8 @@ class SystemHistory:
         self._entries = BoundedHistory(found)
         #: How often each step of a plan has recurred, and when it last did.
         self._repeats: dict[tuple[str, str], tuple[int, int]] = {}
+        #: Whether the cluster has finished its automatic starts since this agent started.
+        self._has_started_up = False
         #: When each application that has an outage was first seen as Down.
         self._down_since_ms: dict[str, int] = {}
         #: The applications that are Down. It is empty while their health is unknown.
@@ -206,8 +212,18 @@ class SystemHistory:
             entry = entry._replace(t_ms=entry.first_ms)
         self._append(entry)
 
+    def track(self, output: EventOutput) -> None:
+        """Remember that the cluster has started up, if `output` publishes such a state."""
+        match output:
+            case Publish(SupvisorsStatus(state)) if state not in _STARTING_UP:
+                self._has_started_up = True
+
     def add_outages(self, now_ms: int, health: Mapping[str, str]) -> None:
         """Add an entry for each outage that has ended. `health` is empty while it is unknown."""
+        # An application is also Down before its first start after a boot, which is no outage.
+        if not self._has_started_up:
+            return
+
         down = [name for name, level in health.items() if level == HealthLevel.DOWN]
         self.down_now = tuple(down)
         if not health:

@@ -149,7 +149,7 @@ class EventService:
         """Send a status, an event or a removal to the clients; store events in the journal."""
         if self._held is not None and self._held.add(output):
             return
-        self.availability.track(output)
+        self._track(output)
         match output:
             case EventsBegin(address, boot, number):
                 self._skip_to((address, boot, number))
@@ -163,6 +163,10 @@ class EventService:
                 self._publisher.remove(body)
                 self._has_lost_address |= isinstance(body, AddressStatus)
                 self._drain_soon()
+
+    def _track(self, output: EventOutput) -> None:
+        self.availability.track(output)
+        self.history.track(output)
 
     def _skip_to(self, source: tuple[str, str, int]) -> None:
         """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
@@ -217,7 +221,7 @@ class EventService:
         """Send a status, an event or a removal to the clients, without storing it."""
         if self._held is not None and self._held.add(output):
             return
-        self.availability.track(output)
+        self._track(output)
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 self._publisher.skip_to((address, boot, number))

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 import supvisors
-from supvisors.core.protocol.outputs import LogEntry, LogValue
+from supvisors.core.protocol.outputs import LogEntry, LogValue, Publish
+from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 from supvisors.journal import HISTORY_ENTRIES_MAX, HistoryEntry
 from supvisors.journal.system_history import REPEAT_GAP_MS, REPEATS_MAX, TEMPLATES, SystemHistory
 from tests.support.journal.harness import JournalHarness
@@ -215,8 +216,31 @@ def test_structured_fields_are_stored_and_older_rows_are_read() -> None:
     assert older == HistoryEntry(1, "loss", "b", "", "", True, "host_lost")
 
 
-def test_outage_ends_only_when_another_status_is_observed() -> None:
+def history_in(*states: SupvisorsState) -> SystemHistory:
+    """Return an empty history of a cluster that has gone through these states."""
     history = SystemHistory(None)
+    for state in states:
+        history.track(Publish(SupvisorsStatus(state)))
+    return history
+
+
+def test_wait_for_the_first_start_is_no_outage() -> None:
+    history = history_in(SupvisorsState.INITIALIZATION, SupvisorsState.DEPLOYMENT)
+    history.add_outages(1000, {"shop": "Down"})
+    history.track(Publish(SupvisorsStatus(SupvisorsState.OPERATION)))
+    history.add_outages(2000, {"shop": "Healthy"})
+    assert history.since(0) == []
+
+
+def test_wait_for_the_starts_of_a_new_master_is_an_outage() -> None:
+    history = history_in(SupvisorsState.OPERATION, SupvisorsState.DEPLOYMENT)
+    history.add_outages(1000, {"shop": "Down"})
+    history.add_outages(2000, {"shop": "Healthy"})
+    assert [(each.first_ms, each.t_ms) for each in history.since(0)] == [(1000, 2000)]
+
+
+def test_outage_ends_only_when_another_status_is_observed() -> None:
+    history = history_in(SupvisorsState.OPERATION)
     history.add_outages(1000, {"shop": "Down", "removed": "Down", "replicated": "Degraded"})
     history.add_outages(2000, {})
     history.add_outages(3000, {"shop": "Down", "replicated": "Healthy"})
@@ -225,14 +249,14 @@ def test_outage_ends_only_when_another_status_is_observed() -> None:
 
 
 def test_outage_lasts_until_the_started_service_is_ready() -> None:
-    history = SystemHistory(None)
+    history = history_in(SupvisorsState.OPERATION)
     for second, level in enumerate(["Progressing", "Down", "Progressing", "Healthy"]):
         history.add_outages(1000 * second, {"shop": level})
     assert [(each.first_ms, each.t_ms) for each in history.since(0)] == [(1000, 3000)]
 
 
 def test_outages_of_a_crash_loop_do_not_fill_the_history() -> None:
-    history = SystemHistory(None)
+    history = history_in(SupvisorsState.OPERATION)
     for second, level in enumerate(["Down", "Degraded"] * 100):
         history.add_outages(1000 * second, {"shop": level})
     assert len(history.since(0)) == REPEATS_MAX

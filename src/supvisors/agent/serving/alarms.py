@@ -12,13 +12,12 @@ from supvisors.core import ClusterView
 from supvisors.core.explain.health import AlarmWatch
 from supvisors.core.protocol.outputs import Publish
 from supvisors.daemon.clock import wall_clock_ms
-from supvisors.domain.model import AlarmStatus, SupvisorsState
+from supvisors.domain.model import AlarmStatus
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
 
 #: The minimum interval between two assessments.
 PERIOD_S: Final = 1.0
-_STARTING_UP: Final = (SupvisorsState.INITIALIZATION, SupvisorsState.DEPLOYMENT)
 
 
 class Alarms:
@@ -42,7 +41,6 @@ class Alarms:
         self._events = events
         self._saver = saver
         self._watch = AlarmWatch()
-        self._has_started_up = False
         self.raised = saver.load()
         self.is_current = False
         for status in self.raised:
@@ -66,13 +64,9 @@ class Alarms:
         asyncio.get_running_loop().call_later(pause_s, self.watch, view)
 
     def _record_outages(self, view: ClusterView | None) -> None:
-        # An application is also Down before its first start after a boot, which is no outage.
-        if view is not None and view.supvisors.state not in _STARTING_UP:
-            self._has_started_up = True
-
         # A host that is cut off cannot know whether an application runs elsewhere.
         is_informed = view is not None and view.master is not None and view.has_quorum
-        levels = self._watch.levels if is_informed and self._has_started_up else {}
+        levels = self._watch.levels if is_informed else {}
         self._events.history.add_outages(wall_clock_ms(), levels)
 
     def update(self, raised: tuple[AlarmStatus, ...] | None) -> None:
