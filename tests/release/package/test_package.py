@@ -89,7 +89,10 @@ def reload(host: Host) -> None:
 
 
 def configuration(host: Host) -> str:
-    return host.run("find /etc/supervisor -type f -printf '%p %m %u\n' -exec cat {} ';'")
+    """Return the path, mode, owner and content of each of Supervisor's configuration files."""
+    # Replacing a file can change its position in the directory, and so in the output of `find`.
+    paths = " ".join(sorted(host.run("find /etc/supervisor -type f").split()))
+    return host.run(f"find {paths} -printf '%p %m %u\n' -exec cat {{}} ';'")
 
 
 def locate(host: Host, python: str, *modules: str) -> dict[str, str]:
