@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import Any
 from xmlrpc.client import Fault
 
+import psutil
+
 from tests.support.live.harness import (
     BASE,
     TIMEOUT_S,
@@ -183,7 +185,15 @@ class LiveCluster:
 
     def signal_agent(self, name: str, number: signal.Signals) -> None:
         processes = self.by_name[name].processes()
-        (agent,) = (pid for pid, argv in processes.items() if "supvisors.agent" in argv)
+        candidates = [pid for pid, argv in processes.items() if "supvisors.agent" in argv]
+
+        # The agent forks for slow queries, and such a child has the same command line.
+        agents = []
+        for pid in candidates:
+            with suppress(psutil.NoSuchProcess):
+                if psutil.Process(pid).ppid() not in candidates:
+                    agents.append(pid)
+        (agent,) = agents
         os.kill(agent, number)
 
     def cause_events(
