@@ -46,6 +46,10 @@ def wait_until_sampled_as_down(host: Host) -> None:
     wait_for(lambda: down_ms() > before_ms, host.supervisord.agent_log)
 
 
+def problems(host: Host) -> str:
+    return str(host.alice.get("summary").json["problems"])
+
+
 def outages(host: Host) -> list[str]:
     entries = host.alice.get("cluster/history?seconds=600").json
     return [each["who"] for each in entries if each["kind"] == "outage"]
@@ -64,6 +68,8 @@ def test_crash_is_an_outage_but_a_slow_start_after_a_boot_is_not(tmp_path: Path)
         host.supervisord.start(ready=False)
         host.anonymous.wait_ready()
         wait_until_sampled_as_down(host)
+        wait_for(lambda: "but is not ready yet" in problems(host), lambda: problems(host))
+        assert "has failed" not in problems(host)
         gate.unlink()
         wait_until_healthy(host)
         host.supervisord.wait_ready()
