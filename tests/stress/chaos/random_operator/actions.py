@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Final
 
-from tests.stress.chaos.faults import Kind, host_faults
+from tests.stress.chaos.faults import Kind, PlannedFault, host_faults
 from tests.stress.chaos.random_operator.cluster import FAULT_KINDS, HOSTS, ShopCluster
 from tests.stress.chaos.random_operator.expectations import (
     BrokenPromiseError,
@@ -24,6 +24,8 @@ from tests.support.live.cluster import pause
 UPDATE: Final = "supvisors cluster update --yes --healthy-time 3"
 #: A signal has ended a process within this time.
 SIGNAL_S: Final = 15.0
+#: Without a pause, a host that is disconnected for this time would stop the shop.
+NETWORK_WORK_S: Final = 20.0
 
 
 @dataclass
@@ -91,7 +93,7 @@ class Operator:
             self._require(is_good == (status == 0), f"a {release.quality} release gave {status}")
 
         if status == 0:
-            expected.has_deployed(release)
+            expected.has_deployed(release, time.time())
             self._require_files_in_use(HOSTS)
 
     def interrupted_update(self) -> None:
@@ -277,23 +279,37 @@ class Operator:
         self.expected.may_redis_restart |= self.concurrent is not None
         for other in HOSTS:
             if other != host:
-                self._supvisors(f"undrain {other}")
+                self._undrain(other)
 
+        self.expected.drained.add(host)
         if self._supvisors(f"drain {host}"):
             for copy in self._copies(self.expected.named("all")):
                 self._require(copy.host != host, f"{copy} has stayed")
 
     def undrain(self) -> None:
+        """End all maintenance, and show that it has ended by moving the shop to such a host."""
+        drained = sorted(self.expected.drained)
         for host in HOSTS:
-            self._supvisors(f"undrain {host}")
+            self._undrain(host)
+
+        if drained and not self.concurrent:
+            self._move_to(self.rng.choice(drained))
+
+    def _undrain(self, host: str) -> None:
+        if self._supvisors(f"undrain {host}") and self.concurrent is not Operator.drain:
+            self.expected.drained.discard(host)
 
     def move(self) -> None:
+        self._move_to(self._any_host())
+
+    def _move_to(self, host: str) -> None:
         shop = self.expected.correct.shop
-        host = self._any_host()
         self.expected.may_redis_restart |= self._redis_hosts() != {host}
         if self._supvisors(f"move {shop} {host}"):
             for copy in self._copies(self.expected.named(shop)):
                 self._require(copy.host == host, f"{copy} has not moved")
+        elif self.expected.is_shop_intact():
+            self._require(host in self.expected.drained, f"{host} does not accept {shop}")
 
     def scale(self) -> None:
         pool = self.expected.correct.pool
@@ -305,12 +321,23 @@ class Operator:
             self._require(not surplus, f"more than {size} processes of {pool} run")
 
     def pause(self) -> None:
-        """Begin a pause. The next inspection ends it, by following the hint of its warning."""
+        """Begin a pause, and disconnect the shop's host, which must not restart Redis.
+
+        The next inspection ends the pause, by following the hint of its warning.
+        """
         name = self.rng.choice(["", self.expected.correct.shop])
-        if self._supvisors(f"pause {name}"):
-            check = self.cluster.query(self._any_host(), "supvisors status --check")
-            is_shown = check.status != 0 and "supvisors resume" in check.output
-            self._require(is_shown, "nothing warns about the pause")
+        if not self._supvisors(f"pause {name}"):
+            return
+
+        check = self.cluster.query(self._any_host(), "supvisors status --check")
+        is_shown = check.status != 0 and "supvisors resume" in check.output
+        self._require(is_shown, "nothing warns about the pause")
+
+        if self.expected.is_shop_intact() and not self.concurrent:
+            for host in self._redis_hosts():
+                self.cluster.inject(
+                    PlannedFault(at_s=0, duration_s=NETWORK_WORK_S, kind=Kind.UNPLUGGED, host=host)
+                )
 
     def backup(self) -> None:
         self._succeed_if_calm("cluster backup /srv/shared/backup.json")

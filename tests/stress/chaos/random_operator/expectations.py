@@ -6,6 +6,7 @@ a result open, as when a stop overlaps a start, both results are accepted.
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
@@ -16,7 +17,7 @@ from cronsim import CronSim
 
 from tests.stress.chaos.random_operator.cluster import HOSTS
 from tests.stress.chaos.random_operator.observer import Copy
-from tests.stress.chaos.random_operator.releases import POOL_SIZE, UNMANAGED, Release
+from tests.stress.chaos.random_operator.releases import EVERY_MINUTE, POOL_SIZE, UNMANAGED, Release
 
 #: A job has logged its run within this time after the master has started it.
 JOB_START_S: Final = 10.0
@@ -25,6 +26,7 @@ JOB_START_S: Final = 10.0
 class Promise(StrEnum):
     AT_MOST_ONCE = "nothing self-fenced runs twice"
     JOBS = "a job runs only when due or requested"
+    SCHEDULE = "a due job runs if status --check passes"
     STOP_HOLDS = "a stopped program stays stopped"
     NO_HARM = "Redis keeps its PID"
     EXIT_STATUS = "the exit status is true"
@@ -58,6 +60,7 @@ class Expectations:
         undecided: the programs that may run or not.
         pool_sizes: for each pool, the numbers of processes that it may be scaled to.
         requests_s: for each job, the times of the commands that may run it.
+        drained: the hosts that may be drained.
         may_redis_restart: an action since the last inspection explains a restart of Redis.
         is_calm: nothing has happened since the cluster has passed an inspection.
     """
@@ -72,26 +75,25 @@ class Expectations:
         self.undecided: set[str] = set()
         self.pool_sizes: dict[str, set[int]] = defaultdict(lambda: {POOL_SIZE})
         self.requests_s: dict[str, list[float]] = defaultdict(list)
+        self.drained: set[str] = set()
         self.may_redis_restart = True
         self.is_calm = False
-        self._known_since_s = {each.namespec: now_s for each in first.programs()}
+        self._written_s = {first: now_s}
+        self._replaced_s: dict[Release, float] = {}
 
     # --- the effects of actions ------------------------------------------------------------
 
     def add_release(self, release: Release, now_s: float) -> None:
-        self.releases.append(release)
-        held_groups = set(map(group_of, (*self.stopped_s, *self.undecided)))
-        for program in release.programs():
-            if program.namespec not in self._known_since_s:
-                self._known_since_s[program.namespec] = now_s
+        # The stop of an application also applies to a program that is added later.
+        added = {each.namespec for each in release.programs()} - self._ever_defined()
+        self.undecided |= {each for each in added if group_of(each) in self._held_groups()}
 
-                # The stop of an application also applies to a program that is added later.
-                if group_of(program.namespec) in held_groups:
-                    self.undecided.add(program.namespec)
+        self.releases.append(release)
+        self._written_s[release] = now_s
 
     def named(self, name: str) -> set[str]:
         """Return the managed programs of any release that a name on a command line stands for."""
-        managed = self._known_since_s.keys() - {UNMANAGED}
+        managed = self._ever_defined() - {UNMANAGED}
         return {
             each for each in managed if name.removesuffix(":*") in ("all", each, group_of(each))
         }
@@ -112,9 +114,13 @@ class Expectations:
             self.undecided.discard(namespec)
             self.stopped_s.setdefault(namespec, now_s)
 
-    def has_deployed(self, release: Release) -> None:
+    def has_deployed(self, release: Release, now_s: float) -> None:
         self.loaded = {release}
         self.superseded = set()
+
+        # No other release can return, except that a repair installs the correct one again.
+        for other in set(self.releases) - {release, self.correct}:
+            self._replaced_s.setdefault(other, now_s)
 
         # The cluster may forget the stop of a program that no host defines.
         self.may_start(self.stopped_s.keys() - self._certainly_defined())
@@ -137,6 +143,20 @@ class Expectations:
             if not (lacks_redis or may_be_surplus or self.schedules(namespec)):
                 found.add(namespec)
         return found
+
+    def must_run_every_minute(self) -> set[str]:
+        """Return the jobs that are due every minute, unless a stop may have suspended them."""
+        jobs_by_release = [
+            {each.namespec for each in release.programs() if each.schedule == EVERY_MINUTE}
+            for release in self.loaded
+        ]
+        jobs = set.intersection(*jobs_by_release)
+        return {job for job in jobs if group_of(job) not in self._held_groups()}
+
+    def is_shop_intact(self) -> bool:
+        """Return whether the whole shop runs calmly, and every host has only the correct file."""
+        is_uniform = {*self.loaded, *self.files.values()} == {self.correct}
+        return self.is_calm and is_uniform and self.correct.shop not in self._held_groups()
 
     def servable(self) -> set[Release]:
         """Return the releases with which the shop may serve while `status --check` passes."""
@@ -170,6 +190,13 @@ class Expectations:
             hosts = sorted(copy.host for copy in copies if copy.namespec == namespec)
             if len(hosts) != (len(HOSTS) if namespec == UNMANAGED else 1):
                 yield f"{namespec} runs on {', '.join(hosts) or 'no host'}"
+
+    def _held_groups(self) -> set[str]:
+        """Return the groups in which a program is stopped, or may be."""
+        return set(map(group_of, (*self.stopped_s, *self.undecided)))
+
+    def _ever_defined(self) -> set[str]:
+        return {each.namespec for release in self.releases for each in release.programs()}
 
     def _certainly_defined(self) -> set[str]:
         return set.intersection(*({p.namespec for p in each.programs()} for each in self.loaded))
@@ -211,8 +238,16 @@ class Expectations:
         for schedule in self.schedules(namespec):
             for before_s in run_s - JOB_START_S, run_s + 1:
                 due = next(CronSim(schedule, datetime.fromtimestamp(before_s, UTC), reverse=True))
-                if due.timestamp() >= self._known_since_s[namespec]:
+                if self._may_have_had_schedule(namespec, schedule, due.timestamp()):
                     yield due.timestamp()
+
+    def _may_have_had_schedule(self, namespec: str, schedule: str, at_s: float) -> bool:
+        return any(
+            (each.namespec, each.schedule) == (namespec, schedule)
+            for release in self.releases
+            if self._written_s[release] <= at_s <= self._replaced_s.get(release, math.inf)
+            for each in release.programs()
+        )
 
 
 def _pool_index(namespec: str) -> int:

@@ -12,6 +12,7 @@ from tests.release.drill.pager import open_alerts
 from tests.stress.chaos.random_operator.actions import Operator
 from tests.stress.chaos.random_operator.cluster import HOSTS, ShopCluster
 from tests.stress.chaos.random_operator.expectations import (
+    JOB_START_S,
     BrokenPromiseError,
     Expectations,
     Promise,
@@ -22,6 +23,8 @@ from tests.support.live.cluster import pause
 POLL_S: Final = 2.0
 #: Starts and failovers are complete within this time. It includes the longest back-off, 30 s.
 RECOVERY_S: Final = 60.0
+#: The longest time between two runs of a job that is due every minute.
+JOB_GAP_S: Final = 60 + JOB_START_S
 #: Within this time, the cluster must show a warning or work in progress if something is wrong.
 NOTICE_S: Final = 20.0
 #: The operator waits this long before each attempt to repair, and after the last one. Some
@@ -76,6 +79,9 @@ class Inspector:
         else:
             raise BrokenPromiseError(Promise.REPAIR, warnings)
 
+        if not self._happens(lambda: not self._overdue_jobs(), within_s=JOB_GAP_S):
+            raise BrokenPromiseError(Promise.SCHEDULE, f"{self._overdue_jobs()} did not run")
+
         self.check_history()
         copies = self._cluster.observer.copies()
         self._redis = {each for each in copies if each.namespec.endswith(":redis")}
@@ -113,8 +119,13 @@ class Inspector:
         if not self._happens(lambda: not open_alerts(messages)):
             raise BrokenPromiseError(Promise.ALERTS, f"{open_alerts(messages)} did not end")
 
-    def _happens(self, condition: Callable[[], object]) -> bool:
-        until_s = time.monotonic() + RECOVERY_S
+    def _overdue_jobs(self) -> list[str]:
+        since_s = time.time() - JOB_GAP_S
+        recent = {job for job, at_s in self._cluster.job_runs() if at_s > since_s}
+        return sorted(self._expected.must_run_every_minute() - recent)
+
+    def _happens(self, condition: Callable[[], object], within_s: float = RECOVERY_S) -> bool:
+        until_s = time.monotonic() + within_s
         while not condition():
             if time.monotonic() > until_s:
                 return False

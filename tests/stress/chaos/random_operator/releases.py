@@ -20,6 +20,7 @@ from tests.support.tree import ROOT
 ADDRESSES: Final = (f"{NETWORK}.50", f"{NETWORK}.51")
 POOL_SIZE: Final = 3
 UNMANAGED: Final = "logger:logger"
+EVERY_MINUTE: Final = "* * * * *"
 _IDLE: Final = "sleep infinity"
 _LOG_RUN: Final = "echo $SUPERVISOR_GROUP_NAME:$SUPERVISOR_PROCESS_NAME $(date +%%s.%%N)"
 _LOG_REQUESTS: Final = "--access-logfile /srv/shared/requests"
@@ -179,13 +180,17 @@ def _add_or_remove_job(release: Release, rng: random.Random) -> None:
         return
 
     add = rng.choice([release.add_to_shop, release.define])
-    schedule = rng.choice(["* * * * *", "0 4 * * *"])
+    schedule = rng.choice([EVERY_MINUTE, "0 4 * * *"])
     add(f"cleanup{release.number}", command=_logged("sleep 1"), schedule=schedule, startsecs="0")
 
 
 def _change_job(release: Release, rng: random.Random) -> None:
+    """Switch between a daily and a frequent schedule, so that a session can see the difference."""
     options = release.sections[f"program:{release.name_like('program:report')}"]
-    options["schedule"] = f"30 {rng.randrange(24)} * * *"
+    if options["schedule"] == EVERY_MINUTE:
+        options["schedule"] = f"30 {rng.randrange(24)} * * *"
+    else:
+        options["schedule"] = EVERY_MINUTE
 
 
 def _change_check(release: Release, rng: random.Random) -> None:

@@ -12,6 +12,7 @@ from tests.stress.chaos.random_operator.expectations import BrokenPromiseError, 
 from tests.stress.chaos.random_operator.observer import Copy, are_forbidden_together
 from tests.stress.chaos.random_operator.releases import (
     ADDRESSES,
+    EVERY_MINUTE,
     UNMANAGED,
     Quality,
     edited,
@@ -96,12 +97,42 @@ def test_unused_request_does_not_excuse_a_run_after_the_next_inspection(
         expected.check_jobs([*runs, ("shop:report", DAY_S + 900)])
 
 
+def deploy_schedule(expected: Expectations, schedule: str, at_s: float) -> None:
+    release = first_release()
+    release.sections["program:report"]["schedule"] = schedule
+    expected.add_release(release, at_s)
+    expected.correct = release
+    expected.has_deployed(release, at_s)
+
+
+@pytest.mark.parametrize("run_s", [DAY_S + 100, DAY_S + 270], ids=["before", "after"])
+def test_schedule_excuses_no_due_time_outside_its_release(
+    expected: Expectations, run_s: float
+) -> None:
+    deploy_schedule(expected, EVERY_MINUTE, DAY_S + 90)
+    deploy_schedule(expected, "30 2 * * *", DAY_S + 210)
+
+    expected.check_jobs([("shop:report", DAY_S + 121), ("shop:report", DAY_S + 181)])
+    with pytest.raises(BrokenPromiseError, match="due or requested"):
+        expected.check_jobs([("shop:report", run_s)])
+
+
+def test_deployed_schedule_must_be_followed_until_a_stop(expected: Expectations) -> None:
+    assert expected.must_run_every_minute() == set()
+
+    deploy_schedule(expected, EVERY_MINUTE, DAY_S + 90)
+    assert expected.must_run_every_minute() == {"shop:report"}
+
+    expected.may_stop(["shop:redis"])
+    assert expected.must_run_every_minute() == set()
+
+
 def test_deployed_liveness_check_must_replace_the_old_one(expected: Expectations) -> None:
     release = first_release()
     release.sections["program:web"]["liveness"] = "http=http://127.0.0.1:8000/health?1 period=2"
     assert expected.allows_last_health_request("/health")
 
-    expected.has_deployed(release)
+    expected.has_deployed(release, DAY_S)
 
     assert expected.allows_last_health_request("/health?1")
     assert not expected.allows_last_health_request("/health")
