@@ -24,6 +24,8 @@ from tests.support.live.cluster import pause
 UPDATE: Final = "supvisors cluster update --yes --healthy-time 3"
 #: A signal has ended a process within this time.
 SIGNAL_S: Final = 15.0
+#: If a command wrongly moves the shop, Redis has stopped within this time.
+REACTION_S: Final = 10.0
 #: Without a pause, a host that is disconnected for this time would stop the shop.
 NETWORK_WORK_S: Final = 20.0
 
@@ -289,14 +291,25 @@ class Operator:
     def undrain(self) -> None:
         """End all maintenance, and show that it has ended by moving the shop to such a host."""
         drained = sorted(self.expected.drained)
+        redis = self._copies([f"{self.expected.correct.shop}:redis"])
         for host in HOSTS:
             self._undrain(host)
 
-        if drained and not self.concurrent:
-            self._move_to(self.rng.choice(drained))
+        if not drained or self.concurrent or not self.expected.is_shop_intact():
+            return
+
+        # The move will excuse a restart of Redis, so check first that `undrain` has caused none.
+        pause(REACTION_S)
+        if ended := redis - self.cluster.observer.copies():
+            raise BrokenPromiseError(Promise.NO_HARM, f"{min(ended)} has ended")
+        self._move_to(self.rng.choice(drained))
 
     def _undrain(self, host: str) -> None:
-        if self._supvisors(f"undrain {host}") and self.concurrent is not Operator.drain:
+        has_succeeded = self._supvisors(f"undrain {host}")
+
+        # In a calm cluster, the command may fail only because the host is not drained.
+        is_calm = self.expected.is_calm and not self.concurrent
+        if is_calm or (has_succeeded and self.concurrent is not Operator.drain):
             self.expected.drained.discard(host)
 
     def move(self) -> None:

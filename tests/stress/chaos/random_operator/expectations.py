@@ -86,7 +86,8 @@ class Expectations:
     def add_release(self, release: Release, now_s: float) -> None:
         # The stop of an application also applies to a program that is added later.
         added = {each.namespec for each in release.programs()} - self._ever_defined()
-        self.undecided |= {each for each in added if group_of(each) in self._held_groups()}
+        held_groups = set(map(group_of, (*self.stopped_s, *self.undecided)))
+        self.undecided |= {each for each in added if group_of(each) in held_groups}
 
         self.releases.append(release)
         self._written_s[release] = now_s
@@ -151,12 +152,12 @@ class Expectations:
             for release in self.loaded
         ]
         jobs = set.intersection(*jobs_by_release)
-        return {job for job in jobs if group_of(job) not in self._held_groups()}
+        return {job for job in jobs if self._is_fully_started(group_of(job))}
 
     def is_shop_intact(self) -> bool:
         """Return whether the whole shop runs calmly, and every host has only the correct file."""
         is_uniform = {*self.loaded, *self.files.values()} == {self.correct}
-        return self.is_calm and is_uniform and self.correct.shop not in self._held_groups()
+        return self.is_calm and is_uniform and self._is_fully_started(self.correct.shop)
 
     def servable(self) -> set[Release]:
         """Return the releases with which the shop may serve while `status --check` passes."""
@@ -191,9 +192,11 @@ class Expectations:
             if len(hosts) != (len(HOSTS) if namespec == UNMANAGED else 1):
                 yield f"{namespec} runs on {', '.join(hosts) or 'no host'}"
 
-    def _held_groups(self) -> set[str]:
-        """Return the groups in which a program is stopped, or may be."""
-        return set(map(group_of, (*self.stopped_s, *self.undecided)))
+    def _is_fully_started(self, group: str) -> bool:
+        """Return whether no program that a group still has is stopped, or may be."""
+        defined = {each.namespec for release in self.loaded for each in release.programs()}
+        held = defined & {*self.stopped_s, *self.undecided}
+        return group not in map(group_of, held)
 
     def _ever_defined(self) -> set[str]:
         return {each.namespec for release in self.releases for each in release.programs()}
@@ -236,18 +239,23 @@ class Expectations:
     def _due_times_s(self, namespec: str, run_s: float) -> Iterator[float]:
         """Yield the due times that a run may serve. Only the last missed one is made up."""
         for schedule in self.schedules(namespec):
-            for before_s in run_s - JOB_START_S, run_s + 1:
-                due = next(CronSim(schedule, datetime.fromtimestamp(before_s, UTC), reverse=True))
-                if self._may_have_had_schedule(namespec, schedule, due.timestamp()):
-                    yield due.timestamp()
+            releases = [
+                release
+                for release in self.releases
+                if self._written_s[release] <= run_s
+                and (namespec, schedule) in {(p.namespec, p.schedule) for p in release.programs()}
+            ]
+            if not releases:
+                continue
 
-    def _may_have_had_schedule(self, namespec: str, schedule: str, at_s: float) -> bool:
-        return any(
-            (each.namespec, each.schedule) == (namespec, schedule)
-            for release in self.releases
-            if self._written_s[release] <= at_s <= self._replaced_s.get(release, math.inf)
-            for each in release.programs()
-        )
+            # A due run that waits for Redis may begin after its schedule has been replaced.
+            since_s = min(self._written_s[each] for each in releases)
+            until_s = max(self._replaced_s.get(each, math.inf) for each in releases)
+            for before_s in run_s - JOB_START_S, run_s + 1:
+                before = datetime.fromtimestamp(min(before_s, until_s), UTC)
+                due_s = next(CronSim(schedule, before, reverse=True)).timestamp()
+                if due_s >= since_s:
+                    yield due_s
 
 
 def _pool_index(namespec: str) -> int:

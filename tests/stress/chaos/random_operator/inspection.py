@@ -79,9 +79,7 @@ class Inspector:
         else:
             raise BrokenPromiseError(Promise.REPAIR, warnings)
 
-        if not self._happens(lambda: not self._overdue_jobs(), within_s=JOB_GAP_S):
-            raise BrokenPromiseError(Promise.SCHEDULE, f"{self._overdue_jobs()} did not run")
-
+        self.check_schedules(since_s=time.time() - JOB_GAP_S)
         self.check_history()
         copies = self._cluster.observer.copies()
         self._redis = {each for each in copies if each.namespec.endswith(":redis")}
@@ -119,10 +117,15 @@ class Inspector:
         if not self._happens(lambda: not open_alerts(messages)):
             raise BrokenPromiseError(Promise.ALERTS, f"{open_alerts(messages)} did not end")
 
-    def _overdue_jobs(self) -> list[str]:
-        since_s = time.time() - JOB_GAP_S
-        recent = {job for job, at_s in self._cluster.job_runs() if at_s > since_s}
-        return sorted(self._expected.must_run_every_minute() - recent)
+    def check_schedules(self, since_s: float) -> None:
+        """Wait until each job that is due every minute has run after a POSIX time."""
+
+        def overdue() -> list[str]:
+            recent = {job for job, at_s in self._cluster.job_runs() if at_s > since_s}
+            return sorted(self._expected.must_run_every_minute() - recent)
+
+        if not self._happens(lambda: not overdue(), within_s=JOB_GAP_S):
+            raise BrokenPromiseError(Promise.SCHEDULE, f"{overdue()} did not run")
 
     def _happens(self, condition: Callable[[], object], within_s: float = RECOVERY_S) -> bool:
         until_s = time.monotonic() + within_s
@@ -209,6 +212,10 @@ class Inspector:
     def _follow_hint(self, command: str, host: str) -> None:
         _, subcommand, *arguments = command.split()
         if subcommand not in _REPAIRS:
+            return
+
+        # All hosts are on during an inspection, even if one has not reconnected yet.
+        if "--confirm-off" in arguments:
             return
 
         self.check_history()

@@ -185,9 +185,9 @@ def _add_or_remove_job(release: Release, rng: random.Random) -> None:
 
 
 def _change_job(release: Release, rng: random.Random) -> None:
-    """Switch between a daily and a frequent schedule, so that a session can see the difference."""
+    """Change only a schedule, mostly to or from one that is due within a session."""
     options = release.sections[f"program:{release.name_like('program:report')}"]
-    if options["schedule"] == EVERY_MINUTE:
+    if options["schedule"] == EVERY_MINUTE or rng.random() < 0.3:
         options["schedule"] = f"30 {rng.randrange(24)} * * *"
     else:
         options["schedule"] = EVERY_MINUTE

@@ -106,6 +106,7 @@ class Session:
                 for each in rounds:
                     self._play(each, colleague)
                 self._inspector.inspect()
+                self._inspector.check_schedules(since_s=time.time())
                 self._inspector.check_end_of_alerts()
             except (AssertionError, OSError, subprocess.SubprocessError) as error:
                 failure = str(error) or repr(error)

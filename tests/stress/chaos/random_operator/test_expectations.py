@@ -105,16 +105,18 @@ def deploy_schedule(expected: Expectations, schedule: str, at_s: float) -> None:
     expected.has_deployed(release, at_s)
 
 
-@pytest.mark.parametrize("run_s", [DAY_S + 100, DAY_S + 270], ids=["before", "after"])
+@pytest.mark.parametrize("run_s", [DAY_S + 100, DAY_S + 301], ids=["before", "after"])
 def test_schedule_excuses_no_due_time_outside_its_release(
     expected: Expectations, run_s: float
 ) -> None:
     deploy_schedule(expected, EVERY_MINUTE, DAY_S + 90)
     deploy_schedule(expected, "30 2 * * *", DAY_S + 210)
 
-    expected.check_jobs([("shop:report", DAY_S + 121), ("shop:report", DAY_S + 181)])
+    # The second run was due before the change, and has waited for Redis.
+    runs = [("shop:report", DAY_S + 121), ("shop:report", DAY_S + 255)]
+    expected.check_jobs(runs)
     with pytest.raises(BrokenPromiseError, match="due or requested"):
-        expected.check_jobs([("shop:report", run_s)])
+        expected.check_jobs(sorted([*runs, ("shop:report", run_s)]))
 
 
 def test_deployed_schedule_must_be_followed_until_a_stop(expected: Expectations) -> None:
@@ -125,6 +127,19 @@ def test_deployed_schedule_must_be_followed_until_a_stop(expected: Expectations)
 
     expected.may_stop(["shop:redis"])
     assert expected.must_run_every_minute() == set()
+
+
+def test_removed_program_does_not_disable_the_checks_of_an_intact_shop(
+    expected: Expectations,
+) -> None:
+    expected.correct.remove("worker")
+    expected.is_calm = True
+
+    expected.may_stop(["shop:worker", "shop:web"])
+    assert not expected.is_shop_intact()
+
+    expected.has_started(["shop:worker", "shop:web"])
+    assert expected.is_shop_intact()
 
 
 def test_deployed_liveness_check_must_replace_the_old_one(expected: Expectations) -> None:
