@@ -227,7 +227,10 @@ class Expectations:
         """Return the due times and requests that have caused the runs, with their namespecs."""
         used: set[tuple[str, float]] = set()
         for namespec, run_s in runs:
-            reasons_s = [*self._due_times_s(namespec, run_s), *self.requests_s[namespec]]
+            # A run takes the latest due time. If it took an earlier one that has passed without a
+            # run, the latest would remain, and excuse a run after the schedule has been replaced.
+            due_times_s = sorted(self._due_times_s(namespec, run_s), reverse=True)
+            reasons_s = [*due_times_s, *self.requests_s[namespec]]
             unused_s = [
                 at_s for at_s in reasons_s if at_s <= run_s and (namespec, at_s) not in used
             ]

@@ -42,6 +42,9 @@ LOAD_SHARE: Final = 0.9
 #: The probability of a second action, which begins at most `OVERLAP_S` after the first.
 SECOND_SHARE: Final = 0.3
 OVERLAP_S: Final = 4.0
+#: The probability that an inspected drain is followed by an undrain. Only then can the effect of
+#: the undrain be checked, and by chance that would happen about once in 600 actions.
+UNDRAIN_SHARE: Final = 0.6
 #: The probabilities of an inspection after a round, and of a power cut after an inspection.
 INSPECTION_SHARE: Final = 0.65
 POWER_CUT_SHARE: Final = 0.12
@@ -81,6 +84,11 @@ def planned_rounds(seed: int, count: int, without: Collection[Action] = ()) -> I
         planned = Round(has_edit, actions, is_inspected, has_power_cut)
         count -= planned.size
         yield planned
+
+        has_drained = is_inspected and Operator.drain in actions
+        if has_drained and count > 0 and rng.random() < UNDRAIN_SHARE:
+            count -= 1
+            yield Round(has_edit=False, actions=[Operator.undrain])
 
 
 class Session:

@@ -119,6 +119,19 @@ def test_schedule_excuses_no_due_time_outside_its_release(
         expected.check_jobs(sorted([*runs, ("shop:report", run_s)]))
 
 
+def test_due_time_before_a_deployment_does_not_excuse_a_run_after_the_next(
+    expected: Expectations,
+) -> None:
+    # The file was written at 110 s, but was not yet loaded when the job was first due, at 120 s.
+    deploy_schedule(expected, EVERY_MINUTE, DAY_S + 110)
+    deploy_schedule(expected, "30 2 * * *", DAY_S + 270)
+
+    runs = [("shop:report", DAY_S + 181), ("shop:report", DAY_S + 241)]
+    expected.check_jobs(runs)
+    with pytest.raises(BrokenPromiseError, match="due or requested"):
+        expected.check_jobs([*runs, ("shop:report", DAY_S + 301)])
+
+
 def test_deployed_schedule_must_be_followed_until_a_stop(expected: Expectations) -> None:
     assert expected.must_run_every_minute() == set()
 
