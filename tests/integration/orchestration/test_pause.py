@@ -112,7 +112,8 @@ def test_resume_starts_no_second_copy_until_the_silent_host_is_confirmed_to_be_o
     scenario.restart_agents("alpha", "beta")
     scenario.wait(lambda: "beta" in scenario.running_on(UNPAUSED), f"{UNPAUSED} fails over")
     scenario.assert_never(lambda: scenario.starts(DB) > 1, "no second copy")
-    assert "--confirm-off gamma" in warnings(scenario, "alpha")
+    hint = "make sure that it is switched off and run 'supvisors resume shop --confirm-off gamma'"
+    assert hint in warnings(scenario, "alpha")
 
     scenario.hosts.kill_host("gamma")
     alpha.resume("shop", "gamma")
