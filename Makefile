@@ -164,7 +164,7 @@ bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare 
 	@sh $(SETUP) failover
 	@$(BIN)/python -m bench.failover $(ARGS)
 
-thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers: launches and failovers (ten minutes)
+thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers: launches and failovers (seven minutes on a fast machine)
 	$(BIN)/python bench/thousand.py $(ARGS)
 
 dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 17 and Maven)

@@ -1,6 +1,6 @@
 """Measures how a thousand hosts in NATS mode assemble and fail over.
 
-    make thousand                                everything, in about ten minutes
+    make thousand                                everything; seven minutes on a fast machine
     make thousand ARGS="--hosts 200 failover"    one part; `--help` has the other options
 
 The three directors and the three NATS servers are real. The members have a real core and
