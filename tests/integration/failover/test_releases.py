@@ -552,6 +552,30 @@ def test_only_a_deterioration_reverts_a_release(tmp_path: Path) -> None:
         assert "alpha: reverted" in shop.update(status=1)
 
 
+def test_a_program_that_is_between_two_crashes_does_not_revert_a_release(tmp_path: Path) -> None:
+    def dashboard(command: str) -> str:
+        options = "failover = spread\nautorestart = true\nstartretries = 0\n"
+        return f"[program:dashboard]\ncommand = {command}\n{options}"
+
+    def is_running_after_a_crash() -> bool:
+        if len(starts.read_text().splitlines()) < 2:
+            return False
+        return bool(alpha.rpc().supervisor.getProcessInfo("dashboard")["statename"] == "RUNNING")
+
+    starts = tmp_path / "dashboard.starts"
+    starts.touch()
+    with open_shop(tmp_path, "web", count=1) as shop:
+        alpha = shop.hosts.by_name["alpha"]
+        shop.write(other=dashboard(f"sh -c 'echo >> {starts}; sleep 10; exit 1'"))
+        alpha.ctl("update")
+        wait_for(is_running_after_a_crash, shop.hosts.logs)
+
+        shop.write(web="v2", other=dashboard("false"))
+        output = shop.run(*UPDATE, "2", status=1)
+        assert_mentions(output, "succeeded, but dashboard:dashboard did not work before")
+        assert shop.starts() == ["start web v2 alpha"]
+
+
 def test_a_late_failure_reverts_all_replicas_and_a_removed_program(tmp_path: Path) -> None:
     with open_shop(tmp_path, "web worker", "spread", EACH) as shop:
         shop.run("move", "shop:worker0", "alpha")

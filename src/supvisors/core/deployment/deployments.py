@@ -421,7 +421,7 @@ class Deployments:
             lacking_rules={host for host in pending if not self._has_rules(deployment, host)},
             pending_start=self._programs.pending_start(deployment.groups),
             unreachable_active_host=self._programs.held_by(deployment.groups, silent),
-            down=self._programs.newly_down(deployment),
+            down=self._programs.newly_down(deployment, reports),
             unmet=self._programs.unmet(pending) if len(pending) == len(reports) else "",
             unchanged_s=self._clock.now - driving.changed_s,
         )

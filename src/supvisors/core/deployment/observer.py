@@ -185,14 +185,24 @@ class ProgramObserver:
                 names.add(outcome.slot.namespec)
         return tuple(sorted(names))
 
-    def newly_down(self, deployment: Deployment) -> str:
-        """Describe a program that the deployment has left down, or return ''."""
+    def newly_down(self, deployment: Deployment, reports: Mapping[str, StepReport]) -> str:
+        """Describe a program that the deployment has left down, or return ''.
+
+        Args:
+            reports: the latest one of each host.
+        """
+        # A dashboard in a crash loop may have been running when the deployment began. Its host
+        # knows about the earlier crashes, and the command's result names such a program.
+        excused = set(deployment.were_down)
+        for report in reports.values():
+            excused.update(report.still_failing)
+
         for outcome in self.down(deployment.groups):
             slot = outcome.slot
 
             # An application does without a new optional program that fits nowhere yet.
             is_missed = slot.rule.required or slot.run is not None
-            if is_missed and slot.namespec not in deployment.were_down:
+            if is_missed and slot.namespec not in excused:
                 return f"{slot.namespec} is down after the update"
 
         # A store has got another port, or was removed, and an unchanged worker cannot reach it.
