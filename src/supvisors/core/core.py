@@ -88,7 +88,7 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.core.protocol.records import ClusterRecord
+from supvisors.core.protocol.records import ClusterRecord, DesiredState
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.replication.streamed import StreamStore
@@ -351,6 +351,10 @@ class Core:
     def _is_bulk_input(self, input_: Input) -> TypeGuard[_BulkInput]:
         """Return whether an input arrives in bursts, so that decisions can wait for the last."""
         if isinstance(input_, StreamRecordReceived):
+            # `stop --all` writes a record for each application, and the sender's next heartbeat
+            # waits behind them. A record without a name is the drain of a host, which comes alone.
+            if isinstance(input_.record, DesiredState):
+                return bool(input_.record.name)
             return isinstance(input_.record, ProcessChanged)
         if isinstance(input_, CallResultReceived) and not input_.answer.fault:
             # The result of a run command triggers no decision. For other calls it is enough to

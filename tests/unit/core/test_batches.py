@@ -1,4 +1,4 @@
-"""Tests that heartbeats and snapshots are evaluated in batches without skipping any."""
+"""Tests that bursts of inputs are evaluated in batches without skipping any."""
 
 from __future__ import annotations
 
@@ -6,6 +6,9 @@ from dataclasses import replace
 
 from supvisors.core.protocol.inputs import Wake
 from supvisors.core.protocol.messages import Vote
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
+from supvisors.domain.model import ProcessRule
+from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL, Stage, history_codes, stage
 from tests.support.core.taps import tap
 
@@ -42,3 +45,21 @@ def test_pending_batch_is_decided_before_a_second_heartbeat_from_the_same_peer()
     assert "master_changed" in history_codes(
         cluster.handle_input(cluster.peers["beta"].ticked(1, vote=None))
     )
+
+
+def test_stops_of_many_applications_are_decided_together() -> None:
+    names = ("blog", "shop", "wiki")
+    rules = {f"{name}:web": ProcessRule(start_sequence=1) for name in names}
+    cluster = ManagedCluster(rules, is_batched=True)
+    cluster.execute_all()
+    stop = Cause(cluster.taps["beta"].wall_ns() + 10**9, CauseKind.STOP_ALL)
+
+    for name in names:
+        record = cluster.peers["beta"].got(DesiredState(name, stop=stop))
+        outputs = cluster.core.handle(cluster.now, record)  # without the wake-up that follows
+        assert not history_codes(outputs)
+    assert cluster.core.deadline() == cluster.now
+
+    assert len(history_codes(cluster.handle_input(Wake()))) >= len(names)
+    cluster.execute_all()
+    assert not any(cluster.where(f"{name}:web") for name in names)
