@@ -286,8 +286,21 @@ def _finish_rollout(progress: DeploymentRecords, seen: Observation) -> Deploymen
             return fail(progress, seen.down)
         return _wait(progress, "the applications to recover", seen)
 
-    progress = _not_waiting(progress)
-    return progress.with_deployment(replace(progress.deployment, state=DeploymentState.CONFIRMING))
+    # The host of a program that still fails may be lost before it confirms the release.
+    confirming = replace(
+        _not_waiting(progress).deployment,
+        state=DeploymentState.CONFIRMING,
+        still_failing=_still_failing(deployment, seen.reports.values()),
+    )
+    return progress.with_deployment(confirming)
+
+
+def _still_failing(deployment: Deployment, reports: Iterable[StepReport]) -> tuple[str, ...]:
+    """Return the failing programs in a record and in these reports, at most `NAMES_STORED_MAX`."""
+    names = set(deployment.still_failing)
+    for report in reports:
+        names.update(report.still_failing)
+    return tuple(sorted(names)[:NAMES_STORED_MAX])
 
 
 def _advance_confirmation(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
@@ -309,14 +322,13 @@ def _advance_confirmation(progress: DeploymentRecords, seen: Observation) -> Dep
     tested = {name for report in reports for name in report.tested}
     untested = {name for report in reports for name in report.untested} - tested
     unchecked = {name for report in reports for name in report.unchecked}
-    still_failing = {name for report in reports for name in report.still_failing}
 
     deployment = replace(
         _not_waiting(progress).deployment,
         state=DeploymentState.SUCCEEDED,
         untested=tuple(sorted(untested)[:NAMES_STORED_MAX]),
         unchecked=tuple(sorted(unchecked)[:NAMES_STORED_MAX]),
-        still_failing=tuple(sorted(still_failing)[:NAMES_STORED_MAX]),
+        still_failing=_still_failing(progress.deployment, reports),
     )
     closed = (replace(step, is_closed=True) for step in confirmed)
     return progress.with_deployment(deployment).with_steps(closed)

@@ -698,7 +698,8 @@ class Deployment:
         is_cancelled: an operator has asked for its reversal.
         untested: after a success, the changed programs that have run on no host.
         unchecked: after a success, the programs with a check that could not be attempted.
-        still_failing: after a success, the optional programs that worked neither before nor after.
+        still_failing: from CONFIRMING on, the optional programs that did not work before and still
+            do not.
     """
 
     number: Count = 0

@@ -178,6 +178,17 @@ def test_success_needs_the_confirmation_of_every_host_and_names_what_was_not_tes
     assert (result.state, result.untested) == (D.SUCCEEDED, ("shop:job",))
 
 
+def test_the_result_names_an_excused_program_whose_host_is_lost_before_it_confirms() -> None:
+    excusing = replace(PASSED, still_failing=("shop:dashboard",))
+    progress = deployment({"a": S.PASSED, "b": S.PASSED})
+    progress = advance(progress, Observation({"a": excusing, "b": PASSED}))
+
+    seen = Observation({"b": StepReport(S.CONFIRMED)}, away={"a": "it is down"})
+    result = advance(progress, seen).deployment
+
+    assert (result.state, result.still_failing) == (D.SUCCEEDED, ("shop:dashboard",))
+
+
 def test_a_program_that_stays_down_after_the_last_host_reverts_the_release() -> None:
     progress = deployment({"a": S.PASSED})
     seen = Observation({"a": PASSED}, down="it has left shop:db down", unchanged_s=10)
