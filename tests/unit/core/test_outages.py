@@ -90,6 +90,32 @@ def test_service_is_down_until_it_is_ready_after_a_quick_reboot_of_its_host() ->
     assert alarms.states() == ["DOWN"]
 
 
+def test_service_stays_down_between_the_return_of_its_host_and_its_start() -> None:
+    cluster = ManagedCluster(ranks(db=1, web=2), only={DB: ["beta"], WEB: ["beta"]})
+    cluster.execute_all()
+    cluster.lose("beta")
+    assert assess_health(cluster.core.view()).applications["shop"] == "Down"
+
+    cluster.come_back("beta")
+    assert cluster.pending()
+    while cluster.pending():
+        assert assess_health(cluster.core.view()).applications["shop"] == "Down"
+        cluster.execute_first()
+
+    assert health_after(cluster, 2) == "Healthy"
+
+
+def test_start_of_one_replica_on_a_host_that_has_returned_is_no_outage() -> None:
+    cluster = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
+    cluster.execute_all()
+    cluster.lose("beta")
+
+    cluster.come_back("beta")
+
+    assert cluster.pending() == ["start shop:web at beta"]
+    assert assess_health(cluster.core.view()).applications["shop"] == "Progressing"
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("action", ["restart", "reload"])
 def test_crash_from_which_a_service_has_recovered_raises_no_later_alarm(action: str) -> None:

@@ -65,6 +65,7 @@ _REPAIRS: Final = frozenset(
         CauseKind.AUTORESTART,
         CauseKind.HOST_LOST,
         CauseKind.HOST_SHUT_DOWN,
+        CauseKind.HOST_RETURNED,
         CauseKind.HOME_FAILED,
         CauseKind.SELF_FENCE,
         CauseKind.SUPERVISORD_DIED,
@@ -72,10 +73,7 @@ _REPAIRS: Final = frozenset(
     }
 )
 #: The causes of a start that ends an outage. `autorestart` also follows a worker's normal exit.
-_AFTER_OUTAGES: Final = (_REPAIRS - {CauseKind.AUTORESTART}) | {
-    CauseKind.COLD_START,
-    CauseKind.HOST_RETURNED,
-}
+_AFTER_OUTAGES: Final = (_REPAIRS - {CauseKind.AUTORESTART}) | {CauseKind.COLD_START}
 _UPDATES: Final = (CauseKind.UPDATE, CauseKind.UPDATE_RESTARTS_APPLICATION)
 _UNREADY: Final = (HealthState.WAITING, HealthState.LATE)
 _UNWANTED: Final = frozenset({State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED})
