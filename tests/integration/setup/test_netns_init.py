@@ -7,14 +7,18 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 from xmlrpc.client import Fault
 
 import pytest
 
+from supvisors.cli.remote.activate import POLL_PERIOD_S
 from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.netns import Net
@@ -28,6 +32,8 @@ INCLUDE = "[include]\nfiles = conf.d/*.conf\n"
 OWN_PROGRAM = "[program:mine]\ncommand = sleep 1000\nstartsecs = 0\n"
 OUR_GROUPS = ("supvisors", "supvisors_http")
 EXAMPLE = ("example:example_db", "example:example_web")
+
+Outcome = subprocess.CompletedProcess[str]
 
 
 class Hosts:
@@ -47,8 +53,8 @@ class Hosts:
             stack.callback(host.clean)
             host.start(ready=False)
 
-    def run(self, name: str, *arguments: str, stdin: str = "") -> str:
-        """Run `supvisors` on a host, and return its output. It must succeed."""
+    def attempt(self, name: str, *arguments: str, stdin: str = "") -> Outcome:
+        """Run `supvisors` on a host. It may fail."""
         host = self.by_name[name]
         done = subprocess.run(
             [*host.prefix, *COMMAND, *arguments],
@@ -60,7 +66,12 @@ class Hosts:
             check=False,
         )
         print(f"{name}$ supvisors {' '.join(arguments)}\n{done.stdout}{done.stderr}")
-        assert done.returncode == 0, host.log()
+        return done
+
+    def run(self, name: str, *arguments: str, stdin: str = "") -> str:
+        """Run `supvisors` on a host, and return its output. It must succeed."""
+        done = self.attempt(name, *arguments, stdin=stdin)
+        assert done.returncode == 0, self.by_name[name].log()
         if "join" in arguments:  # the other hosts work, although they are not connected yet
             assert phrase("is down", "core/explain/diagnosis.py") not in done.stderr
         return done.stdout
@@ -91,7 +102,7 @@ class Hosts:
         return self.by_name[name].rpc().supvisors.get_status()
 
     def wait_operation(self) -> None:
-        """Wait until no host has a warning. `join` does not wait for the links to all hosts."""
+        """Wait until no host has a warning. `join` waits only for the links of its own host."""
 
         def summaries() -> list[tuple[str, list[str]]]:
             statuses = map(self.status, NAMES)
@@ -144,6 +155,62 @@ def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hos
     )
     assert "Hello from beta. This is visit 1." in hosts.page("beta")
     assert hosts.by_name["beta"].info("mine")["pid"] == own_pid
+
+
+def join_gamma_without_link_to_beta(hosts: Hosts, meanwhile: Callable[[], object]) -> Outcome:
+    """Form a cluster, and call `meanwhile` when the last `join` is waiting only for beta."""
+
+    def join(name: str) -> Outcome:
+        line = hosts.by_name["alpha"].rpc().supvisors.invite(60)
+        return hosts.attempt(name, "cluster", "join", "-", "--reload", stdin=line)
+
+    def is_only_beta_missing() -> bool:
+        with suppress(Fault, OSError, HTTPException):  # supervisord is reloading
+            is_operating = hosts.status("gamma")["supvisors"]["statename"] == "OPERATION"
+            return is_operating and hosts.states("gamma") == ["RUNNING", "UNKNOWN", "RUNNING"]
+        return False
+
+    hosts.run("alpha", "init", "--reload", "--yes")
+    assert join("beta").returncode == 0
+    hosts.net.cut = {("beta", "gamma"), ("gamma", "beta")}
+
+    with ThreadPoolExecutor() as pool:
+        outcome = pool.submit(join, "gamma")
+        wait_for(is_only_beta_missing, every_s=0.2)
+        meanwhile()
+    return outcome.result()
+
+
+def test_join_names_a_host_that_connects_later_than_the_inviting_one(hosts: Hosts) -> None:
+    done = join_gamma_without_link_to_beta(hosts, meanwhile=hosts.net.heal)
+
+    assert done.returncode == 0
+    assert "Supvisors is running on alpha, beta, gamma." in done.stdout
+    assert "not connected" not in done.stderr
+    assert phrase("is down", "core/explain/diagnosis.py") not in done.stderr
+
+
+def test_join_succeeds_with_a_notice_about_a_host_that_does_not_connect(hosts: Hosts) -> None:
+    done = join_gamma_without_link_to_beta(hosts, meanwhile=lambda: None)
+
+    assert done.returncode == 0
+    assert "Supvisors is running on alpha, gamma." in done.stdout
+    assert "this host is not connected to beta. Hint: " in done.stderr
+
+
+@pytest.mark.long("live-long")
+def test_join_fails_if_the_agent_stops_while_it_waits_for_another_host(hosts: Hosts) -> None:
+    def stop_agent() -> None:
+        # `join` gives no sign of its last wait without a terminal. If it has not begun that wait
+        # by now, the earlier wait must fail in the same way.
+        time.sleep(5 * POLL_PERIOD_S)
+        hosts.by_name["gamma"].rpc().supervisor.stopProcess("supvisors")
+
+    done = join_gamma_without_link_to_beta(hosts, meanwhile=stop_agent)
+
+    assert "Supvisors is running" not in done.stdout
+    assert "Supvisors is not ready" in done.stderr
+    assert done.returncode != 0
 
 
 @pytest.mark.long("live-long")

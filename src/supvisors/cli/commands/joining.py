@@ -55,6 +55,8 @@ from supvisors.storage.record_file import ABSENCES, FENCES, REPORTS, ROSTER, Sta
 
 #: How long `leave` waits for the agent to save the removal of its host.
 REMOVAL_SAVED_TIMEOUT_S: Final = 10.0
+#: How long `join --reload` waits for the other hosts after the inviting one has connected.
+OTHER_HOSTS_TIMEOUT_S: Final = 10.0
 #: The cluster sets these options, and a later section cannot unset an option.
 _CLUSTER_WIDE_OPTIONS: Final = ("quorum", "directors", "core", "cluster")
 _RESTART_AGENT: Final = "run 'supervisorctl reread' and 'supervisorctl restart supvisors'"
@@ -101,7 +103,8 @@ def join_cluster(
     _warn_of_other_rules(target, welcome, invitation.director)
     _warn_of_autostart(setup, find_files(target.settings) or [setup.rules_file])
     if reload:
-        _reload(setup.planned, pid, {own.name, invitation.director})
+        listed = {entry.name for entry in welcome.roster if not entry.removed}
+        _reload(setup.planned, pid, {own.name, invitation.director}, listed)
     elif not example and activate.is_agent_running(setup.file):
         print(f"Next, {_restart_step(setup.reading, setup.planned)}. Your programs keep running.")
     else:
@@ -333,14 +336,43 @@ def _warn_of_autostart(setup: HostSetup, files: list[str]) -> None:
             )
 
 
-def _reload(planned: ParsedConf, pid: int, hosts: set[str]) -> None:
-    """Reload supervisord, and wait until its agent reports `hosts` as running."""
+def _reload(planned: ParsedConf, pid: int, required: set[str], listed: set[str]) -> None:
+    """Reload supervisord, wait for its agent to connect to the hosts, and print the result.
 
-    def running(status: StatusBody) -> list[str]:
-        return [e["address_name"] for e in status["addresses"] if e["statename"] == "RUNNING"]
+    Args:
+        required: the hosts without which the command fails.
+        listed: the hosts to wait for briefly, because some may be down. In a star, only the
+            directors and this host.
 
-    status = activate.reload_and_wait(planned, pid, lambda found: hosts <= set(running(found)))
-    print(f"Supvisors is running on {', '.join(running(status))}.")
+    Raises:
+        CommandError: supervisord cannot be reloaded, or its agent is not ready in time.
+    """
+
+    def has_required_hosts(found: StatusBody) -> bool:
+        return required.issubset(_hosts_in(found, "RUNNING"))
+
+    def is_connecting(found: StatusBody) -> bool:
+        return not listed.isdisjoint(_hosts_in(found, "UNKNOWN", "CHECKING"))
+
+    status = activate.reload_and_wait(planned, pid, has_required_hosts)
+
+    # The agent connects to each host separately, and one that is a moment late would seem down.
+    if is_connecting(status):
+        deadline_s = time.monotonic() + OTHER_HOSTS_TIMEOUT_S
+        status = activate.wait_until_ready(
+            planned, lambda found: not is_connecting(found) or time.monotonic() > deadline_s
+        )
+
+    running = _hosts_in(status, "RUNNING")
+    print(f"Supvisors is running on {', '.join(running)}.", flush=True)
+    if missing := sorted(listed.difference(running)):
+        print_notice(
+            f"this host is not connected to {', '.join(missing)}. Hint: see 'supvisors status'"
+        )
+
+
+def _hosts_in(status: StatusBody, *states: str) -> list[str]:
+    return [each["address_name"] for each in status["addresses"] if each["statename"] in states]
 
 
 # --- leaving -------------------------------------------------------------------------------

@@ -130,9 +130,18 @@ def reload_and_wait(
     Raises:
         CommandError: supervisord cannot be reloaded, or the agent is not ready in time.
     """
-    supervisord = planned.client()
-    _reload(supervisord, pid)
+    _reload(planned.client(), pid)
     print("Reloading supervisord and waiting for Supvisors...", flush=True)
+    return wait_until_ready(planned, is_ready)
+
+
+def wait_until_ready(planned: ParsedConf, is_ready: Callable[[StatusBody], bool]) -> StatusBody:
+    """After a reload, return the cluster's status once it has a master and `is_ready(status)`.
+
+    Raises:
+        CommandError: the agent cannot start, or is not ready within `READY_TIMEOUT_S`.
+    """
+    supervisord = planned.client()
     deadline_s = time.monotonic() + READY_TIMEOUT_S
     with waiting_for("supervisord to reload") as show:
         while True:
