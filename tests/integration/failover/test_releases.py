@@ -436,6 +436,25 @@ def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_pat
         shop.wait("start worker0 v1 alpha")
 
 
+def test_the_repair_of_a_failing_program_does_not_wait_for_a_busy_worker(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db web worker", count=1) as shop:
+        shop.write(web="stuck")
+        shop.update("--no-revert", "--timeout", "4", status=1)
+        (tmp_path / "worker0.busy").touch()
+
+        shop.write(web="v2", worker="v2")
+        with shop.running(*UPDATE, "0"):
+            try:
+                shop.wait("start web v2 alpha")
+                shop.wait("stopping worker0 v1 alpha")
+                assert shop.journal() == ["end web stuck alpha", "start web v2 alpha"]
+            finally:
+                (tmp_path / "worker0.busy").unlink()
+
+            shop.wait("start worker0 v2 alpha")
+            shop.wait_result("succeeded")
+
+
 def test_an_update_completes_itself_after_its_host_has_died_in_a_stop(tmp_path: Path) -> None:
     with open_shop(tmp_path, "db web worker") as shop:
         shop.write(web="v2", worker="v2")
