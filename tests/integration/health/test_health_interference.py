@@ -174,19 +174,30 @@ def test_update_of_the_group_cancels_a_health_restart(tmp_path: Path) -> None:
         slow = shop.pid("slow")
         wait_program(slow, "sleep")
         web = begin_health_restart(shop, "web")
+
+        # With an added program, the group changes as a whole, so web must wait for slow. Otherwise
+        # the update would repair web first; see "The order of an update" in the update reference.
+        added = f"[program:added]\nautostart = false\n{SLEEP}\n"
+        edit(shop.host.conf, "[program:slow]", f"{added}[program:slow]")
+        edit(shop.host.conf, "programs = web, slow", "programs = web, slow, added")
         edit(shop.host.conf, "stopwaitsecs = 300", "stopwaitsecs = 1")
         rpc = shop.host.rpc().supvisors
         rpc.begin_deployment("", "", 1, 300, 0)
-        wait_for(lambda: "to stop" in rpc.get_deployment()["hosts"][0]["detail"], shop.hosts.logs)
+        shop.host.wait_state("shop:slow", "STOPPING")
+
         os.kill(web, signal.SIGKILL)
-        shop.host.wait_state("shop:slow", "STOPPING")  # it follows web in the stop order
         wait_for(lambda: shop.pid("web") != web)
+        pause(1)  # a restart would follow within one iteration of supervisord's loop
         respawned = shop.pid("web")
         for pid in filter(None, (slow, respawned)):
             os.kill(pid, signal.SIGKILL)
         assert not respawned
+
         wait_for(lambda: rpc.get_deployment()["has_ended"], shop.hosts.logs)
         shop.host.wait_state("shop:web", "RUNNING")  # the update is not an operator's stop
+
+        # The update would stop a restarted process at once, so its PID may never have been seen.
+        assert shop.host.log().count("spawned: 'web'") == 2
 
 
 def test_kill_of_supervisord_during_a_health_restart_ends_the_run(tmp_path: Path) -> None:
