@@ -20,6 +20,7 @@ body:
       label: Diagnostic dump
       description: >-
         Run `supvisors debug dump > dump.txt` on the host that `supvisors status` marks as master,
+        or on any host if there is none,
         if possible before you repair anything, and attach the file. It contains no keys, tokens or
         command lines. With the demo, add the `-c` option that it prints. If the command fails, paste its error message.
     validations:
@@ -28,7 +29,9 @@ body:
     id: versions
     attributes:
       label: Versions
-      description: Paste the output of `supvisors cluster versions`, and name your Linux distribution.
+      description: >-
+        Paste the output of `supvisors cluster versions`, or of `supvisors --version` if that fails,
+        and name your Linux distribution.
       render: text
     validations:
       required: true
