@@ -11,6 +11,7 @@ from pathlib import Path
 
 from tests.support.debian.hosts import MARKS, Host, debian_hosts
 from tests.support.debian.pages import copy_checkout, example_host, run_page, sections, steps
+from tests.support.live.harness import wait_for
 from tests.support.tree import ROOT
 
 pytestmark = MARKS
@@ -58,6 +59,7 @@ def test_readme_leads_from_a_checkout_to_a_failover_and_its_events(tmp_path: Pat
 
         run_page(alpha, README[BUILD], user="admin", directory="checkout")
         run_page(alpha, README[FORM], directory="~admin/checkout")
+        wait_for(lambda: example_host(hosts), "the start of the example", every_s=0.5)
         assert example_host(hosts) == "alpha"
         run_page(alpha, README[KILL], directory="~admin/checkout")
         alpha.wait_for("supvisors status --check")

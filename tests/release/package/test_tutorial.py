@@ -10,6 +10,7 @@ from tests.support.debian.hosts import MARKS, Host
 from tests.support.debian.pages import (
     count_commands,
     example_host,
+    follow_guide,
     run_page,
     sections,
     steps,
@@ -72,7 +73,7 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
         assert all(host.attempt("command -v python3")[0] for host in hosts.values())
 
         began_s = time.monotonic()
-        run_page(alpha, "".join(set_up))
+        follow_guide(alpha, "".join(set_up))
         assert example_host(hosts) == "alpha"
         run_page(alpha, kill)
         assert example_host(hosts) == "beta"
@@ -93,5 +94,5 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
             assert f"{NETWORK}.50" not in host.run("ip address")
 
         # The tutorial kills only the processes. Start again, and let the whole host fail.
-        run_page(alpha, "".join(set_up))
+        follow_guide(alpha, "".join(set_up))
         assert_failover_after_power_failure(hosts)
