@@ -8,6 +8,7 @@ import os
 import pwd
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -15,7 +16,7 @@ import textwrap
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -43,6 +44,9 @@ SHORT_SLEEP_S = 2.0
 
 #: The polling interval for a starting host. Each request takes CPU time away from its startup.
 START_S = 0.04
+
+#: More than the descriptor numbers that the supervisord of a small test has used and closed.
+CONNECTIONS = 50
 
 #: The environment variable that marks the processes of a host, so that they can be found.
 MARK = "SUPVISORS_LIVE_SITE"
@@ -417,6 +421,19 @@ class LiveHost:
         """Return a proxy of supervisord's XML-RPC interface."""
         url = f"unix://{self.directory}/supervisor.sock"
         return ServerProxy("http://127.0.0.1", transport=OneCallTransport(None, None, url))
+
+    def check_many_connections(self) -> None:
+        """Raise `TimeoutError` unless supervisord responds on each of many open connections.
+
+        Together, they use every descriptor number that supervisord has closed before.
+        """
+        with ExitStack() as stack:
+            for _ in range(CONNECTIONS):
+                client = stack.enter_context(socket.socket(socket.AF_UNIX))
+                client.settimeout(TIMEOUT_S)
+                client.connect(str(self.directory / "supervisor.sock"))
+                client.sendall(b"GET /missing HTTP/1.1\r\n\r\n")
+                assert client.recv(4) == b"HTTP"
 
     def run_ctl(
         self, *arguments: str, timeout_s: float = TIMEOUT_S

@@ -156,6 +156,8 @@ class ProcessHooks:
             finally:
                 self._flush(self)
                 watch_logs()
+                if not process.pid:
+                    self._forget_closed_pipes()
 
         def prepare_and_exec(*arguments: Any, **keywords: Any) -> None:
             # This is the forked child, in which no exception may return to supervisord's loop.
@@ -174,6 +176,16 @@ class ProcessHooks:
 
         process.spawn = spawn_with_pid
         process._spawn_as_child = prepare_and_exec
+
+    def _forget_closed_pipes(self) -> None:
+        """Remove the handlers of the pipes of a spawn that has failed, as `finish` would.
+
+        If `fork` fails, Supervisor closes the pipes but keeps their handlers. It then polls the
+        closed descriptors without a pause. Once their numbers are reused, it writes an XML-RPC
+        request or another program's output to this program's log.
+        """
+        self.process.dispatchers = {}
+        self.process.pipes = {}
 
     def _override_finish(self, instruction_of: Callable[[str], Instruction]) -> None:
         process = self.process

@@ -1,0 +1,79 @@
+"""A failed `fork` leaves nothing behind that harms supervisord or its other programs.
+
+The plugin causes such a failure on purpose after a stall; see `test_half_alive.py`. These tests use
+the other cause, a full process table.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.live.harness import LiveHost, wait_for
+
+#: A Supervisor plugin. The kernel does not apply its limit on processes to root, who may run this.
+FULL_PROCESS_TABLE = """
+import errno, os
+
+def install(supervisord):
+    fork = os.fork
+
+    def fork_unless_full():
+        if os.path.exists("full"):
+            raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+        return fork()
+
+    os.fork = fork_unless_full
+    return object()
+"""
+
+
+@pytest.fixture(autouse=True)
+def failed_fork(host: LiveHost) -> None:
+    """Start the host, and let the only attempt to spawn `victim` fail."""
+    host.module_path("process_table.py").write_text(FULL_PROCESS_TABLE)
+
+    # If two programs claim a descriptor, supervisord prefers the one with the higher priority.
+    host.write(
+        """
+        [rpcinterface:process_table]
+        supervisor.rpcinterface_factory = process_table:install
+        [program:neighbour]
+        command = sh -c 'echo hello from %(process_num)d; exec sleep 1000'
+        process_name = p%(process_num)d
+        numprocs = 4
+        autostart = false
+        priority = 1
+        [program:victim]
+        command = sleep 1000
+        autostart = false
+        startretries = 0
+        priority = 2
+        """
+    )
+    host.start()
+
+    (host.directory / "full").touch()
+    assert "spawn error" in host.ctl("start", "victim")
+    (host.directory / "full").unlink()
+    assert "Too many processes" in host.log()
+
+
+def test_supervisord_responds_on_every_connection_after_a_failed_fork(host: LiveHost) -> None:
+    host.check_many_connections()
+
+
+def test_supervisord_becomes_idle_after_a_failed_fork(host: LiveHost) -> None:
+    status = Path(f"/proc/{host.pid}/status")
+
+    wait_for(lambda: "S (sleeping)" in status.read_text(), "supervisord waits for events")
+
+
+def test_output_of_other_programs_reaches_their_own_logs_after_a_failed_fork(
+    host: LiveHost,
+) -> None:
+    host.rpc().supervisor.startProcessGroup("neighbour", False)
+
+    for number in range(4):
+        host.wait_output(f"neighbour:p{number}", f"hello from {number}")
