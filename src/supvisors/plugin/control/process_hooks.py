@@ -28,6 +28,7 @@ from supvisors.plugin.config.program_kind import floating_ip_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.causes import Causes
 from supvisors.plugin.control.command_line import without_command_line
+from supvisors.plugin.control.failed_spawns import forget_closed_pipes
 from supvisors.plugin.control.fence_guards import FenceGuard
 from supvisors.plugin.control.notify_socket import NotifySocket
 from supvisors.plugin.control.process_health import ProcessHealth
@@ -144,7 +145,6 @@ class ProcessHooks:
         record_start = self._guard.wrap(self.causes.record_start, None)
         watch_logs = self._guard.wrap(self._watch_logs, None)
         spawn = process.spawn
-        spawn_as_child = process._spawn_as_child
 
         def spawn_with_pid() -> int | None:
             if not self._admit_spawn(process):
@@ -157,7 +157,14 @@ class ProcessHooks:
                 self._flush(self)
                 watch_logs()
                 if not process.pid:
-                    self._forget_closed_pipes()
+                    forget_closed_pipes(process)
+
+        process.spawn = spawn_with_pid
+        self._override_exec()
+
+    def _override_exec(self) -> None:
+        process = self.process
+        spawn_as_child = process._spawn_as_child
 
         def prepare_and_exec(*arguments: Any, **keywords: Any) -> None:
             # This is the forked child, in which no exception may return to supervisord's loop.
@@ -174,18 +181,7 @@ class ProcessHooks:
                 os._exit(127)
             spawn_as_child(*arguments, **keywords)
 
-        process.spawn = spawn_with_pid
         process._spawn_as_child = prepare_and_exec
-
-    def _forget_closed_pipes(self) -> None:
-        """Remove the handlers of the pipes of a spawn that has failed, as `finish` would.
-
-        If `fork` fails, Supervisor closes the pipes but keeps their handlers. It then polls the
-        closed descriptors without a pause. Once their numbers are reused, it writes an XML-RPC
-        request or another program's output to this program's log.
-        """
-        self.process.dispatchers = {}
-        self.process.pipes = {}
 
     def _override_finish(self, instruction_of: Callable[[str], Instruction]) -> None:
         process = self.process

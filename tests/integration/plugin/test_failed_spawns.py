@@ -1,11 +1,8 @@
-"""A failed `fork` leaves nothing behind that harms supervisord or its other programs.
-
-The plugin causes such a failure on purpose after a stall; see `test_half_alive.py`. These tests use
-the other cause, a full process table.
-"""
+"""A failed spawn leaves nothing behind that harms supervisord or its other programs."""
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -29,9 +26,11 @@ def install(supervisord):
 """
 
 
-@pytest.fixture(autouse=True)
-def failed_fork(host: LiveHost) -> None:
-    """Start the host, and let the only attempt to spawn `victim` fail."""
+def start_with_failed_fork(host: LiveHost) -> None:
+    """Start the host, and let the only `fork` of the program `victim` fail.
+
+    The plugin causes such a failure on purpose after a stall, which `test_half_alive.py` covers.
+    """
     host.module_path("process_table.py").write_text(FULL_PROCESS_TABLE)
 
     # If two programs claim a descriptor, supervisord prefers the one with the higher priority.
@@ -61,19 +60,56 @@ def failed_fork(host: LiveHost) -> None:
 
 
 def test_supervisord_responds_on_every_connection_after_a_failed_fork(host: LiveHost) -> None:
+    start_with_failed_fork(host)
+
     host.check_many_connections()
 
 
 def test_supervisord_becomes_idle_after_a_failed_fork(host: LiveHost) -> None:
-    status = Path(f"/proc/{host.pid}/status")
+    start_with_failed_fork(host)
 
+    status = Path(f"/proc/{host.pid}/status")
     wait_for(lambda: "S (sleeping)" in status.read_text(), "supervisord waits for events")
 
 
 def test_output_of_other_programs_reaches_their_own_logs_after_a_failed_fork(
     host: LiveHost,
 ) -> None:
+    start_with_failed_fork(host)
+
     host.rpc().supervisor.startProcessGroup("neighbour", False)
 
     for number in range(4):
         host.wait_output(f"neighbour:p{number}", f"hello from {number}")
+
+
+@pytest.mark.parametrize(
+    "section",
+    [
+        "[program:victim]\nstdout_logfile = %(here)s/logs/victim.log",
+        "[program:victim]\nstderr_logfile = %(here)s/logs/victim.log",
+        "[program:victim]\nstdout_logfile = %(here)s/logs/victim.log\nredirect_stderr = true",
+        "[eventlistener:victim]\nstderr_logfile = %(here)s/logs/victim.log\nevents = TICK_3600",
+    ],
+    ids=["stdout", "stderr", "redirect_stderr", "event listener"],
+)
+def test_starts_leak_no_pipes_while_the_log_directory_is_missing(
+    host: LiveHost, section: str
+) -> None:
+    logs = host.directory / "logs"
+    logs.mkdir()
+    host.write(f"{section}\ncommand = sleep 1000\nautostart = false\nstartretries = 0\n")
+    host.start()
+    shutil.rmtree(logs)
+
+    def pipes() -> list[str]:
+        return [each for each in host.fds() if each.startswith("pipe:")]
+
+    before = pipes()
+    for _ in range(3):
+        assert "spawn error" in host.ctl("start", "victim")
+        host.wait_state("victim", "FATAL")
+    wait_for(lambda: set(pipes()) <= set(before), lambda: f"no new pipes: {before}, {pipes()}")
+
+    logs.mkdir()
+    assert "victim: started" in host.ctl("start", "victim")

@@ -1,0 +1,71 @@
+"""Cleans up the pipes that Supervisor has made for a process that it then fails to spawn.
+
+Supervisor omits this in two places. That rarely matters without Supvisors, because Supervisor gives
+up after `startretries`, and a `fork` rarely fails. We retry a service for as long as it takes, and
+we let the `fork` of a program fail if the program has moved during a stall.
+"""
+
+from __future__ import annotations
+
+import functools
+
+from supervisor.dispatchers import PDispatcher
+from supervisor.options import EventListenerConfig, ProcessConfig
+from supervisor.process import Subprocess
+
+#: The descriptors of a process's standard streams, by Supervisor's names such as `child_stdout`.
+_Pipes = dict[str, int | None]
+
+
+def forget_closed_pipes(process: Subprocess) -> None:
+    """Remove the handlers of the pipes of a process that was not spawned, as an exit would.
+
+    If `fork` fails, Supervisor closes the pipes but keeps their handlers. It then polls the closed
+    descriptors without a pause. Once their numbers are reused, it takes an XML-RPC request or
+    another program's output for the output of this process.
+    """
+    process.dispatchers = {}
+    process.pipes = {}
+
+
+def close_pipes_after_log_errors() -> None:
+    """Patch Supervisor to close the new pipes of a process if it cannot open the process's log.
+
+    Each attempt would otherwise leak up to six descriptors, for example while the directory of the
+    log is missing. In the end, supervisord could neither start a program nor accept a connection.
+    """
+    _patch_make_dispatchers(ProcessConfig)
+    _patch_make_dispatchers(EventListenerConfig)
+
+
+def _patch_make_dispatchers(config_class: type[ProcessConfig]) -> None:
+    original = config_class.make_dispatchers
+    if hasattr(original, "supvisors"):
+        return
+
+    @functools.wraps(original)
+    def make_dispatchers(
+        self: ProcessConfig, proc: Subprocess
+    ) -> tuple[dict[int, PDispatcher], _Pipes]:
+        # The original keeps the pipes in a local variable, so they are recorded as it makes them.
+        options = self.options
+        make_pipes = options.make_pipes
+        pipes: _Pipes = {}
+
+        def make_and_record_pipes(stderr: bool = True) -> _Pipes:
+            made = make_pipes(stderr)
+            pipes.update(made)
+            return made
+
+        options.make_pipes = make_and_record_pipes
+        try:
+            return original(self, proc)
+        except OSError:
+            options.close_parent_pipes(pipes)
+            options.close_child_pipes(pipes)
+            raise
+        finally:
+            options.make_pipes = make_pipes
+
+    make_dispatchers.supvisors = True  # type: ignore[attr-defined]
+    config_class.make_dispatchers = make_dispatchers
