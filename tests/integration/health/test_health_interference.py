@@ -175,7 +175,7 @@ def test_update_of_the_group_cancels_a_health_restart(tmp_path: Path) -> None:
         wait_program(slow, "sleep")
         web = begin_health_restart(shop, "web")
 
-        # With an added program, the group changes as a whole, so web must wait for slow. Otherwise
+        # With an added program, no program is replaced early, so web must wait for slow. Otherwise
         # the update would repair web first; see "The order of an update" in the update reference.
         added = f"[program:added]\nautostart = false\n{SLEEP}\n"
         edit(shop.host.conf, "[program:slow]", f"{added}[program:slow]")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -20,6 +19,7 @@ import pytest
 
 from supvisors.cli.remote.activate import POLL_PERIOD_S
 from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
+from tests.support.live.cluster import pause
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.netns import Net
 from tests.support.messages import phrase
@@ -203,7 +203,7 @@ def test_join_fails_if_the_agent_stops_while_it_waits_for_another_host(hosts: Ho
     def stop_agent() -> None:
         # `join` gives no sign of its last wait without a terminal. If it has not begun that wait
         # by now, the earlier wait must fail in the same way.
-        time.sleep(5 * POLL_PERIOD_S)
+        pause(5 * POLL_PERIOD_S)
         hosts.by_name["gamma"].rpc().supervisor.stopProcess("supvisors")
 
     done = join_gamma_without_link_to_beta(hosts, meanwhile=stop_agent)
