@@ -46,6 +46,7 @@ def test_failed_services_leave_a_blocked_supervisord_and_do_not_return(scenario:
             lambda: scenario.hosts.status("alpha")["cluster_health"] == "Healthy", "recovery"
         )
     assert [scenario.starts(name) for name in names] == [2, 2, 1]
+    # The cancelled fork of web must leave no pipe handlers that take over new connections.
     scenario.hosts.by_name["gamma"].check_many_connections()
     assert "ECANCELED" in scenario.supervisor("gamma").getProcessInfo(WEB)["spawnerr"]
     assert [scenario.wait_running(name) for name in names] == ["beta", "beta", "gamma"]

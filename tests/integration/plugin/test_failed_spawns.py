@@ -9,7 +9,8 @@ import pytest
 
 from tests.support.live.harness import LiveHost, wait_for
 
-#: A Supervisor plugin. The kernel does not apply its limit on processes to root, who may run this.
+#: A Supervisor plugin that makes `fork` fail while the file `full` exists. RLIMIT_NPROC would not
+#: work, because the tests may run as root.
 FULL_PROCESS_TABLE = """
 import errno, os
 
@@ -33,7 +34,7 @@ def start_with_failed_fork(host: LiveHost) -> None:
     """
     host.module_path("process_table.py").write_text(FULL_PROCESS_TABLE)
 
-    # If two programs claim a descriptor, supervisord prefers the one with the higher priority.
+    # Of two handlers for one descriptor, supervisord uses that with the larger `priority` number.
     host.write(
         """
         [rpcinterface:process_table]

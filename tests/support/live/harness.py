@@ -45,7 +45,7 @@ SHORT_SLEEP_S = 2.0
 #: The polling interval for a starting host. Each request takes CPU time away from its startup.
 START_S = 0.04
 
-#: More than the descriptor numbers that the supervisord of a small test has used and closed.
+#: Enough connections to reuse every descriptor number that supervisord has freed in a small test.
 CONNECTIONS = 50
 
 #: The environment variable that marks the processes of a host, so that they can be found.
@@ -425,7 +425,7 @@ class LiveHost:
     def check_many_connections(self) -> None:
         """Raise `TimeoutError` unless supervisord responds on each of many open connections.
 
-        Together, they use every descriptor number that supervisord has closed before.
+        The connections stay open, so that they reuse the descriptor numbers that it has freed.
         """
         with ExitStack() as stack:
             for _ in range(CONNECTIONS):

@@ -1,8 +1,8 @@
 """Cleans up the pipes that Supervisor has made for a process that it then fails to spawn.
 
-Supervisor omits this in two places. That rarely matters without Supvisors, because Supervisor gives
-up after `startretries`, and a `fork` rarely fails. We retry a service for as long as it takes, and
-we let the `fork` of a program fail if the program has moved during a stall.
+If a log cannot be opened, Supervisor leaves the new pipes open. If `fork` fails, it closes them but
+keeps their handlers. Both faults matter more with Supvisors, which retries a service without a
+limit, and makes `fork` fail if the agent has stopped the run while supervisord was blocked.
 """
 
 from __future__ import annotations
@@ -18,11 +18,10 @@ _Pipes = dict[str, int | None]
 
 
 def forget_closed_pipes(process: Subprocess) -> None:
-    """Remove the handlers of the pipes of a process that was not spawned, as an exit would.
+    """Remove the pipe handlers of a process whose spawn has failed, as `Subprocess.finish` would.
 
-    If `fork` fails, Supervisor closes the pipes but keeps their handlers. It then polls the closed
-    descriptors without a pause. Once their numbers are reused, it takes an XML-RPC request or
-    another program's output for the output of this process.
+    supervisord would otherwise poll the closed descriptors without a pause. Once their numbers are
+    reused, it would write an XML-RPC request or another program's output to this process's log.
     """
     process.dispatchers = {}
     process.pipes = {}
@@ -47,7 +46,7 @@ def _patch_make_dispatchers(config_class: type[ProcessConfig]) -> None:
     def make_dispatchers(
         self: ProcessConfig, proc: Subprocess
     ) -> tuple[dict[int, PDispatcher], _Pipes]:
-        # The original keeps the pipes in a local variable, so they are recorded as it makes them.
+        # The original does not return the pipes if it fails, so `make_pipes` has to record them.
         options = self.options
         make_pipes = options.make_pipes
         pipes: _Pipes = {}
