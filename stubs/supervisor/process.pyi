@@ -1,5 +1,6 @@
 from supervisor.dispatchers import PDispatcher
 from supervisor.options import ProcessConfig, ProcessGroupConfig
+from supervisor.socket_manager import SocketManager
 
 class Subprocess:
     config: ProcessConfig
@@ -26,10 +27,18 @@ class Subprocess:
     def finish(self, pid: int, sts: int) -> None: ...
     def transition(self) -> None: ...
 
+class FastCGISubprocess(Subprocess):
+    group: FastCGIProcessGroup
+    def before_spawn(self) -> None: ...
+    def get_execv_args(self) -> tuple[str, list[str]]: ...
+
 class ProcessGroupBase:
     config: ProcessGroupConfig
     processes: dict[str, Subprocess]
     def stop_all(self) -> None: ...
     def get_unstopped_processes(self) -> list[Subprocess]: ...
+
+class FastCGIProcessGroup(ProcessGroupBase):
+    socket_manager: SocketManager
 
 class EventListenerPool(ProcessGroupBase): ...

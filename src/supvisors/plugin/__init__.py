@@ -16,7 +16,10 @@ from typing import TYPE_CHECKING
 
 from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.config import config_hook
-from supvisors.plugin.control.failed_spawns import close_pipes_after_log_errors
+from supvisors.plugin.control.failed_spawns import (
+    close_pipes_after_log_errors,
+    retry_after_socket_errors,
+)
 from supvisors.plugin.control.signal_commands import spare_floating_addresses
 from supvisors.plugin.control.start_commands import check_start_commands
 from supvisors.plugin.control.stop_commands import extend_stop_commands
@@ -40,6 +43,7 @@ _guard.wrap(hide_own_programs, None)(_guard)
 _guard.wrap(spare_floating_addresses, None)(_guard)
 _guard.wrap(fix_content_length, None)()
 _guard.wrap(close_pipes_after_log_errors, None)()
+_guard.wrap(retry_after_socket_errors, None)()
 _guard.wrap(track_callers, None)()
 _assembly = Assembly(_guard)
 _guard.wrap(check_start_commands, None)(_guard, _assembly.runs, _assembly.calls)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+import signal
+import socket
 from pathlib import Path
 
 import pytest
 
-from tests.support.live.harness import LiveHost, wait_for
+from tests.support.live.harness import LiveHost, wait_for, wait_program
 
 #: A Supervisor plugin that makes `fork` fail while the file `full` exists. RLIMIT_NPROC would not
 #: work, because the tests may run as root.
@@ -114,3 +117,39 @@ def test_starts_leak_no_pipes_while_the_log_directory_is_missing(
 
     logs.mkdir()
     assert "victim: started" in host.ctl("start", "victim")
+
+
+@pytest.mark.parametrize(
+    "options",
+    ["startretries = 1000", "startretries = 0\nautorestart = false\nfailover = together"],
+    ids=["retried by Supervisor", "retried by the master"],
+)
+def test_fastcgi_program_returns_once_its_socket_can_be_opened(
+    host: LiveHost, options: str
+) -> None:
+    path = host.directory / "run/php"
+    path.parent.mkdir()
+    host.write(
+        f"[fcgi-program:php]\nsocket = unix://{path}\ncommand = sleep 1000\n{options}",
+        f"address_list = alpha\nevent_port = {host.event_port}\nstate_dir = %(here)s/state\n",
+    )
+    host.start()
+    crashed_pid = host.wait_state("php", "RUNNING")["pid"]
+
+    shutil.rmtree(path.parent)
+    os.kill(crashed_pid, signal.SIGKILL)
+    error = f"spawnerr: cannot open the FastCGI socket unix://{path} (No such file or directory)"
+    wait_for(lambda: host.responds() and host.log().count(error) >= 2, host.log)
+
+    def accepts_connections() -> bool:
+        with socket.socket(socket.AF_UNIX) as client:
+            return client.connect_ex(str(path)) == 0
+
+    path.parent.mkdir()
+    pid = host.wait_state("php", "RUNNING")["pid"]
+    wait_program(pid, "sleep")
+    assert os.readlink(f"/proc/{pid}/fd/0").startswith("socket:")
+    assert accepts_connections()
+
+    host.ctl("stop", "php")
+    assert not accepts_connections()

@@ -1,8 +1,10 @@
-"""Cleans up the pipes that Supervisor has made for a process that it then fails to spawn.
+"""Keeps a failed spawn from harming supervisord.
 
 If a log cannot be opened, Supervisor leaves the new pipes open. If `fork` fails, it closes them but
-keeps their handlers. Both faults matter more with Supvisors, which retries a service without a
-limit, and makes `fork` fail if the agent has stopped the run while supervisord was blocked.
+keeps their handlers. If a FastCGI socket cannot be opened, it does not handle the error at all.
+
+These faults matter more with Supvisors, which retries a service without a limit, and makes `fork`
+fail if the agent has stopped the run while supervisord was blocked.
 """
 
 from __future__ import annotations
@@ -10,8 +12,9 @@ from __future__ import annotations
 import functools
 
 from supervisor.dispatchers import PDispatcher
-from supervisor.options import EventListenerConfig, ProcessConfig
-from supervisor.process import Subprocess
+from supervisor.options import EventListenerConfig, ProcessConfig, ProcessException
+from supervisor.process import FastCGISubprocess, Subprocess
+from supervisor.states import ProcessStates
 
 #: The descriptors of a process's standard streams, by Supervisor's names such as `child_stdout`.
 _Pipes = dict[str, int | None]
@@ -68,3 +71,44 @@ def _patch_make_dispatchers(config_class: type[ProcessConfig]) -> None:
 
     make_dispatchers.supvisors = True  # type: ignore[attr-defined]
     config_class.make_dispatchers = make_dispatchers
+
+
+def retry_after_socket_errors() -> None:
+    """Patch Supervisor to treat a FastCGI socket that it cannot open as an ordinary failed start.
+
+    Supervisor opens the socket before the state becomes STARTING, and handles no error there. A
+    port that is in use would terminate supervisord during a retry. During a start command, it would
+    begin a run that never ends. The socket is therefore opened in `get_execv_args`, whose errors
+    lead to BACKOFF.
+    """
+    open_socket = FastCGISubprocess.before_spawn
+    original = FastCGISubprocess.get_execv_args
+    if hasattr(original, "supvisors"):
+        return
+
+    @functools.wraps(open_socket)
+    def before_spawn(self: FastCGISubprocess) -> None:
+        pass
+
+    @functools.wraps(original)
+    def get_execv_args(self: FastCGISubprocess) -> tuple[str, list[str]]:
+        arguments = original(self)
+
+        # `startProcess` also calls this, only to validate the command.
+        if self.state != ProcessStates.STARTING or self.pid:
+            return arguments
+
+        try:
+            open_socket(self)
+        except (OSError, ValueError) as error:  # the latter for `socket_owner` and `socket_mode`
+            url = self.group.socket_manager.config().url
+            reason = getattr(error, "strerror", None) or error
+            raise ProcessException(
+                f"cannot open the FastCGI socket {url} ({reason}). Hint: check that no other "
+                "program uses this address, and that supervisord is allowed to create it"
+            ) from error
+        return arguments
+
+    get_execv_args.supvisors = True  # type: ignore[attr-defined]
+    FastCGISubprocess.before_spawn = before_spawn
+    FastCGISubprocess.get_execv_args = get_execv_args

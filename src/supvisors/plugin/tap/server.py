@@ -407,7 +407,7 @@ class TapListener(ReadDispatcher):
         try:
             sock, _ = self._sock.accept()
         except OSError:
-            return  # the client has left, or supervisord is out of descriptors and logs that itself
+            return  # the client has left, or supervisord is out of descriptors
 
         sock.setblocking(False)
         credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))

@@ -1,0 +1,4 @@
+from supervisor.datatypes import SocketConfig
+
+class SocketManager:
+    def config(self) -> SocketConfig: ...
