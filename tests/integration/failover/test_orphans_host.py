@@ -9,6 +9,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 
 import pytest
 
@@ -281,3 +282,31 @@ def test_orphaned_event_listener_is_replaced_instead_of_adopted(
     after = host.wait_state("ears", "RUNNING")["pid"]
     assert after != before
     assert not alive(before)
+
+
+@pytest.mark.parametrize("options", ["", "failover = together"], ids=["unmanaged", "failover"])
+def test_orphaned_fastcgi_workers_are_replaced_so_that_their_socket_works(
+    host: LiveHost, options: str
+) -> None:
+    path = host.directory / "php.sock"
+    host.write(
+        f"""
+        [fcgi-program:php]
+        socket = unix://{path}
+        command = sleep 3000
+        process_name = p%(process_num)d
+        numprocs = 2
+        {options}
+        """,
+        f"address_list = alpha\nevent_port = {host.event_port}\nstate_dir = %(here)s/state\n",
+    )
+    host.start()
+    before = {host.wait_state(f"php:p{number}", "RUNNING")["pid"] for number in range(2)}
+
+    kill_and_start(host)
+
+    after = {host.wait_state(f"php:p{number}", "RUNNING")["pid"] for number in range(2)}
+    with socket.socket(socket.AF_UNIX) as client:
+        client.connect(str(path))
+    assert after.isdisjoint(before)
+    assert set(copies(host, "sleep 3000")) == after

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from supervisor import events
 from supervisor.options import EventListenerConfig, ProcessConfig, ProcessGroupConfig
-from supervisor.process import Subprocess
+from supervisor.process import FastCGISubprocess, Subprocess
 from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_NOTHING, CauseCode, Phase, ProcessCause
@@ -76,7 +76,9 @@ class Takeover:
         survivors = self._table.open(own_instance(supervisord.options))
         for entry in survivors:
             is_replaced = entry.run is not None and entry.run.phase in _REPLACED_PHASES
-            must_exit = entry.is_tied or is_replaced or bool(entry.descendants)
+            # Supervisor has made a new FastCGI socket, so clients cannot reach the old workers.
+            has_lost_socket = isinstance(self._find(entry), FastCGISubprocess)
+            must_exit = entry.is_tied or is_replaced or has_lost_socket or bool(entry.descendants)
             self._guard.wrap(self._replace if must_exit else self._take_over, None)(entry)
 
     def watch(self, socket_map: SocketMap, on_replaced: Callable[[], None]) -> None:
