@@ -77,9 +77,9 @@ def retry_after_socket_errors() -> None:
     """Patch Supervisor to treat a FastCGI socket that it cannot open as an ordinary failed start.
 
     Supervisor opens the socket before the state becomes STARTING, and handles no error there. A
-    port that is in use would terminate supervisord during a retry. During a start command, it would
-    begin a run that never ends. The socket is therefore opened in `get_execv_args`, whose errors
-    lead to BACKOFF.
+    port that is in use would terminate supervisord during a retry. After a start command, the
+    plugin would wait forever for a change of state. The socket is therefore opened in
+    `get_execv_args`, whose errors lead to BACKOFF.
     """
     open_socket = FastCGISubprocess.before_spawn
     original = FastCGISubprocess.get_execv_args
@@ -94,7 +94,7 @@ def retry_after_socket_errors() -> None:
     def get_execv_args(self: FastCGISubprocess) -> tuple[str, list[str]]:
         arguments = original(self)
 
-        # `startProcess` also calls this, only to validate the command.
+        # Other callers than `spawn`, such as `startProcess`, only validate the command.
         if self.state != ProcessStates.STARTING or self.pid:
             return arguments
 
