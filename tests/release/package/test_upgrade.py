@@ -76,7 +76,12 @@ def change_version(hosts: Mapping[str, Host], host: Host, version: str) -> None:
     host.run(f"apt install -y --allow-downgrades ./{version}.deb")
     host.run(documented("supvisors check", host))
     host.run(documented("systemctl restart supervisor", host))
-    host.wait_for(f"{documented('supvisors status', host)} | grep -E '^{host.name} +RUNNING'")
+
+    # A host shows itself as RUNNING up to a second before the others have reconnected to it.
+    status = documented("supvisors status", host)
+    for each in hosts.values():
+        each.wait_for(f"{status} | grep -E '^{host.name} +RUNNING'")
+
     versions = documented("supvisors cluster versions NAME", host)
     host.wait_for(f"""{versions} --json | grep '"restart": ""'""")
     host.run(documented("supvisors undrain NAME", host))
