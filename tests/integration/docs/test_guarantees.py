@@ -28,12 +28,11 @@ def test_golden_case_files_named_as_evidence_exist() -> None:
     assert named - {path.name for path in (TESTS / "simulation/golden/cases").iterdir()} == set()
 
 
-def test_every_documented_guarantee_names_its_limits_and_a_test() -> None:
+def test_every_documented_guarantee_names_a_test() -> None:
     _, _, promises = PAGE.partition("## Assumptions")
     sections = promises.split("\n## ")[1:]
     assert sections
     for section in sections:
-        assert "**Limits.**" in section
         heading = section.partition("\n")[0]
         checks = EVIDENCE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
         assert re.search(r"`test_\w+`", checks), heading

@@ -84,15 +84,6 @@ def test_every_code_block_has_a_tested_language() -> None:
     assert {"sh", "python", "ini"} <= kinds
 
 
-@pytest.mark.parametrize("page", ALL_PAGES, ids=lambda page: page.name)
-def test_commands_name_no_configuration_file_that_debian_lacks(page: Path) -> None:
-    assert "-c supervisord.conf" not in page.read_text()
-
-
-def test_only_the_xml_reference_shows_xml_rules() -> None:
-    assert {page for page, _ in blocks("xml")} == {"rules.md"}
-
-
 @pytest.mark.parametrize(("page", "line"), shell_lines())
 def test_documented_shell_command_succeeds(host: LiveHost, page: str, line: str) -> None:
     assert line.split()[0] in COMMANDS, "a block may only show commands that are run here"

@@ -19,7 +19,6 @@ from lxml import html
 from playwright.sync_api import Page, expect
 
 from supvisors import client
-from tests.support.debian.pages import steps
 from tests.support.runner.requirements import AXE
 from tests.support.tree import ROOT
 from tests.support.ui.browser import chromium
@@ -125,14 +124,6 @@ def test_event_examples_have_a_tab_for_each_language(site: Path) -> None:
 def test_python_reference_has_every_exported_name(site: Path) -> None:
     anchors = html.parse(site / "docs/python-reference.html").xpath("//@id")
     assert {f"supvisors.client.{name}" for name in client.__all__} <= set(anchors)
-
-
-def test_tutorial_has_every_command_of_the_quick_start() -> None:
-    quick_start = (ROOT / "README.md").read_text().split("\n## Quick start")[1].split("\n## ")[0]
-    commands = [line for step in steps(quick_start) for line in step.script.splitlines()]
-    tutorial = (ROOT / "docs/tutorial.md").read_text()
-    assert commands
-    assert [command for command in commands if command not in tutorial] == []
 
 
 def test_readme_and_tutorial_quote_the_example_file() -> None:

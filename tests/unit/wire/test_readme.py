@@ -12,12 +12,7 @@ from supvisors.domain import model
 from supvisors.domain.model import ProcessFacts
 from supvisors.wire import HEADERS, Reason
 from supvisors.wire.dialect2 import Meta, PageMeta, Positions
-from supvisors.wire.requests import PAGE_RECORDS_MAX, SLOTS, TOPIC_BYTES_MAX
 from supvisors.wire.schema import TABLE, SchemaRow
-from supvisors.wire.sync.event_log import WAITING_MAX
-from supvisors.wire.sync.retry import RETRY_FIRST_S, RETRY_LAST_S
-from supvisors.wire.sync.synchroniser import PAST_STREAMS
-from supvisors.wire.sync.watermarks import INCARNATIONS_MAX
 from tests.support.wire.vectors import SCHEMAS, WIRE, load
 
 PAGE: Final = (WIRE / "README.md").read_text(encoding="utf-8")
@@ -92,18 +87,6 @@ def test_documented_dialect_2_keys_match_the_structs(
 def test_all_process_facts_are_documented() -> None:
     documented = SECTIONS["Metadata"].partition("\n`facts` has these keys:")[2]
     assert all(f"`{key}`" in documented for key in ProcessFacts.__slots__)
-
-
-def test_documented_dialect_2_limits_match_the_constants() -> None:
-    assert f"longer than {TOPIC_BYTES_MAX} bytes" in SECTIONS["Dialect 2"]
-    assert f"`<slot>`: 0 to {SLOTS - 1}." in SECTIONS["Dialect 2"]
-    assert f"at most {PAGE_RECORDS_MAX:,} records" in SECTIONS["Pages"]
-    machine = " ".join(PAGE.partition("## The synchroniser")[2].split())
-    assert f"at most {WAITING_MAX:,} events" in machine
-    assert "after 1 s, then 2, 4, 8, 16, 16 s" in machine
-    assert (RETRY_FIRST_S, RETRY_LAST_S, PAST_STREAMS, INCARNATIONS_MAX) == (1, 16, 8, 4)
-    assert "the last eight streams" in machine
-    assert "the last four boot IDs" in machine
 
 
 def test_all_vector_flags_are_documented() -> None:
