@@ -4,7 +4,7 @@
 #   cmake --install build/cpp --prefix /usr/local
 
 cmake_minimum_required(VERSION 3.16)
-# CMake accepts only numbers, so this version lacks a suffix such as "b1".
+# CMake accepts only numbers, so this version lacks a suffix such as "b3".
 project(supvisors VERSION 3.0.0 LANGUAGES CXX)
 
 # A project that includes this one with add_subdirectory gets only the library.
