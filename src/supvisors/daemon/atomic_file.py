@@ -14,6 +14,7 @@ from supvisors.supervision.state_dir import SYSTEM_DIRECTORY
 
 PRIVATE_FILE = 0o600
 PRIVATE_DIRECTORY = 0o700
+DAMAGED_SUFFIX = ".damaged"
 
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 
@@ -80,6 +81,26 @@ def _write_and_sync(name: str, data: bytes, directory_fd: int) -> None:
         stream.write(data)
         stream.flush()
         os.fsync(stream.fileno())
+
+
+def set_aside(path: str) -> str:
+    """Rename a file that cannot be read to `NAME.damaged`, and return its new name.
+
+    If that name is taken, it gets a number from 2. After an upgrade and a downgrade between two
+    formats, the earlier copy is the only one with the original state.
+
+    Raises:
+        OSError: the file cannot be renamed.
+    """
+    target = path + DAMAGED_SUFFIX
+    number = 1
+    while os.path.lexists(target):
+        number += 1
+        target = f"{path}{DAMAGED_SUFFIX}.{number}"
+
+    os.rename(path, target)
+    sync_directory(os.path.dirname(path))
+    return os.path.basename(target)
 
 
 def sync_directory(path: str) -> None:

@@ -267,17 +267,23 @@ class Database(JournalReader):
             raise
 
 
-def set_aside(directory: str) -> str:
-    """Rename a corrupt database, and return its new path. Earlier corrupt copies are deleted.
+def set_aside(directory: str, *, keeps_earlier: bool = False) -> str:
+    """Rename a database that cannot be read, and return its new path.
+
+    Args:
+        keeps_earlier: whether the databases that were set aside before are kept. Otherwise they
+            are deleted, so that a failing disk does not fill up with them.
 
     Raises:
         OSError: the files cannot be renamed.
     """
     path = os.path.join(directory, NAME)
-    for name in os.listdir(directory):
-        if name.startswith(f"{NAME}.damaged-"):
-            os.unlink(os.path.join(directory, name))
-    aside = f"{path}.damaged-{int(time.time())}"
+    if not keeps_earlier:
+        for name in os.listdir(directory):
+            if name.startswith(f"{NAME}.damaged-"):
+                os.unlink(os.path.join(directory, name))
+
+    aside = f"{path}.damaged-{time.time_ns() // 1_000_000}"
     for suffix in ("-wal", "-shm", ""):
         with contextlib.suppress(FileNotFoundError):
             os.replace(path + suffix, aside + suffix)

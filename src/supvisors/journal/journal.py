@@ -27,7 +27,7 @@ from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.notice import Notice
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
-from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry
+from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry, JournalFormatError
 from supvisors.journal.spool import NAMES, Spool, SpoolItem, parse_item
 from supvisors.journal.write_buffer import PendingHistory, WriteBuffer
 from supvisors.wire.requests import NUMBER_MAX
@@ -330,7 +330,8 @@ class Journal:
         return spool, history, safe
 
     def _set_aside(self, error: CorruptJournalError) -> None:
-        aside = set_aside(self.directory)
+        # After an upgrade and a downgrade, an earlier copy has the events from before both.
+        aside = set_aside(self.directory, keeps_earlier=isinstance(error, JournalFormatError))
         facts = [("why", error), ("moved_to", aside)]
         self._log.write("warn", "the event journal is damaged; starting a new one", facts)
 

@@ -42,7 +42,6 @@ FORMAT: Final = 1
 #: How long to wait for the database lock, which an exiting agent may still hold.
 LOCK_TIMEOUT_S: Final = 2.0
 #: A kind is stored as `KIND/CODE/STATE/CAUSE/FIRST_MS/ADDRESS`, and this follows for a failure.
-#: A journal of 3.0.0b1 can have older rows with fewer parts.
 #: More columns would need a new `FORMAT`.
 FAILURE_MARK: Final = "!"
 
@@ -90,11 +89,9 @@ class HistoryEntry(NamedTuple):
     def from_row(t_ms: int, stored_kind: str, who: str, what: str, why: str) -> HistoryEntry:
         """Return the entry for a row of the history table."""
         parts = stored_kind.removesuffix(FAILURE_MARK).split("/", 5)
-        kind, code, state, cause, first_ms, address = parts + [""] * (6 - len(parts))
+        kind, code, state, cause, first_ms, address = parts
         entry = HistoryEntry(t_ms, kind, who, what, why, stored_kind.endswith(FAILURE_MARK), code)
-        return entry._replace(
-            address=address, first_ms=int(first_ms or 0), state=state, cause=cause
-        )
+        return entry._replace(address=address, first_ms=int(first_ms), state=state, cause=cause)
 
     def row(self) -> tuple[int, str, str, str, str]:
         """Return the values for the columns of the history table."""
@@ -138,6 +135,10 @@ class BoundedHistory:
 
 class CorruptJournalError(Exception):
     """The database file is corrupt or is not a journal."""
+
+
+class JournalFormatError(CorruptJournalError):
+    """The database has another `FORMAT`, so another version of Supvisors can still read it."""
 
 
 #: SQLite reports these as operational errors, but they indicate corruption, because our statements
@@ -376,7 +377,7 @@ class JournalReader:
     def _read_identity(self) -> str:
         about = self._db.execute("SELECT format, identity FROM about").fetchall()
         if len(about) != 1 or about[0][0] != FORMAT or not isinstance(about[0][1], str):
-            raise CorruptJournalError(f"the database has an unsupported format: {about}")
+            raise JournalFormatError(f"the database has an unsupported format: {about}")
         return str(about[0][1])
 
     def _scalar(self, statement: str, *parameters: object) -> Any:

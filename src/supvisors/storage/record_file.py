@@ -21,7 +21,7 @@ from supvisors.core.protocol.messages import (
     RosterEntry,
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
-from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
+from supvisors.daemon.atomic_file import make_directory, set_aside, write_file
 from supvisors.domain.model import AlarmStatus
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions
@@ -41,7 +41,7 @@ Record = TypeVar(
     AlarmStatus,
 )
 
-#: The version of the file format. Changes to the format may only add fields.
+#: The version of the file format. Once it is published, changes may only add fields.
 VERSION: Final = 1
 #: A longer file is damaged: it has about 1 kB for each record of desired state.
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -76,11 +76,6 @@ class RecordKind(Generic[Record]):
     @property
     def file_name(self) -> str:
         return f"{self.name}.json"
-
-    @property
-    def damaged_name(self) -> str:
-        """The name to which an invalid file is renamed, replacing any earlier one."""
-        return f"{self.name}.json.damaged"
 
 
 FENCES: Final = RecordKind(
@@ -214,14 +209,13 @@ class StateFile(Generic[Record]):
             StateError: the file cannot be renamed.
         """
         try:
-            os.replace(self._path, os.path.join(self.directory, self._kind.damaged_name))
-            sync_directory(self.directory)
+            new_name = set_aside(self._path)
         except OSError as error:
             raise self._disk_error("is damaged and cannot be renamed", error, "write") from error
         return StateError(
             self._path,
-            f"is damaged ({why}), so it was renamed to {self._kind.damaged_name}, and "
-            f"{self._kind.unknown}",
+            f"is damaged ({why}) or from another version of Supvisors, so it was renamed to "
+            f"{new_name}, and {self._kind.unknown}",
             self._kind.hint,
         )
 

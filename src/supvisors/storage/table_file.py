@@ -22,21 +22,21 @@ from typing import Final
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.messages import Batch, SavedTable
 from supvisors.core.protocol.records import Key, TableRecord, apply_records
-from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
+from supvisors.daemon.atomic_file import DAMAGED_SUFFIX, make_directory, set_aside, write_file
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.files.reading import read_whole
 from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
 
 FILE_NAME: Final = "table.bin"
-DAMAGED_NAME: Final = f"{FILE_NAME}.damaged"
+DAMAGED_NAME: Final = FILE_NAME + DAMAGED_SUFFIX
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
 #: A write that takes longer than this causes a warning.
 SLOW_S: Final = 2.0
 #: How long the warning about a damaged file is shown.
 NOTICE_S: Final = 600.0
 
-_MAGIC: Final = b"svtable1"
+_MAGIC: Final = b"svtable2"
 _HEADER: Final = struct.Struct(">8sQ")
 _LENGTH: Final = struct.Struct(">I")
 
@@ -72,11 +72,6 @@ class TableFile:
         if not all(is_plausible_table_record(record, wall_ns) for record in records.values()):
             raise TableFormatError("a timestamp is too far in the future")
         return replace(last, table=Batch(None, last.table.version, tuple(records.values())))
-
-    def set_aside(self) -> None:
-        """Rename a damaged file, or raise `OSError`."""
-        os.replace(self.path, os.path.join(self._directory, DAMAGED_NAME))
-        sync_directory(self._directory)
 
     def write(self, saved: SavedTable) -> None:
         """Replace the file by a snapshot, or append a batch to the snapshot that was written last.
@@ -150,16 +145,16 @@ class TableWriter:
             return self._file.load()
         except (OSError, TableFormatError) as error:
             cause = error.strerror if isinstance(error, OSError) else str(error)
-        outcome = f"was renamed to {DAMAGED_NAME}"
         try:
-            self._file.set_aside()
+            outcome = f"was renamed to {set_aside(self._file.path)}"
         except OSError:
             outcome = "is ignored"
         self._damage = Notice(
             "table_damaged",
-            f"{self._file.path} is damaged ({cause}) and {outcome}. The assignment table is "
-            "fetched again from the other hosts, if there are any",
-            "check the disk",
+            f"{self._file.path} is damaged ({cause}) or from another version of Supvisors, and "
+            f"{outcome}. The assignment table is fetched again from the other hosts, if there are "
+            "any",
+            "check the disk, unless you have just installed another version",
         )
         self._damaged_s = time.monotonic()
         self._log.write("error", "state", [("why", self._damage)])

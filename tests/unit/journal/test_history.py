@@ -199,7 +199,7 @@ def test_code_is_stored_with_its_entry() -> None:
     assert (entry.code, HistoryEntry.from_row(*entry.row())) == ("host_lost", entry)
 
 
-def test_structured_fields_are_stored_and_older_rows_are_read() -> None:
+def test_structured_fields_are_stored() -> None:
     history = SystemHistory(None)
     facts = ("address", "b"), ("from", "RUNNING"), ("to", "SILENT"), ("because", "")
     unlogged = ("cause", "inactive"), ("first_ms", 7)
@@ -212,8 +212,6 @@ def test_structured_fields_are_stored_and_older_rows_are_read() -> None:
         7,
     )
     assert HistoryEntry.from_row(*entry.row()) == entry
-    older = HistoryEntry.from_row(1, "loss/host_lost!", "b", "", "")
-    assert older == HistoryEntry(1, "loss", "b", "", "", True, "host_lost")
 
 
 def history_in(*states: SupvisorsState) -> SystemHistory:

@@ -48,7 +48,7 @@ def directory(tmp_path: Path) -> Path:
     harness.settle()
     harness.close()
     with closing(sqlite3.connect(tmp_path / "journal" / "events.db")) as file, file:
-        file.execute("INSERT INTO happening VALUES (1, 'master', '', 'x', 'y')")
+        file.execute("INSERT INTO happening VALUES (1, 'master////0/', '', 'x', 'y')")
     return tmp_path / "journal"
 
 
@@ -67,6 +67,21 @@ def test_tampered_database_is_set_aside(directory: Path, damage: str) -> None:
         assert any("is damaged" in line for line in harness.log.lines)
     finally:
         harness.close()
+
+
+def test_journals_of_other_versions_are_reported_and_all_kept(directory: Path) -> None:
+    for version in 0, 99:
+        with closing(sqlite3.connect(directory / "events.db")) as file, file:
+            file.execute("UPDATE about SET format = ?", (version,))
+        harness = JournalHarness(directory.parent)
+        harness.close()
+        assert any("unsupported format" in line for line in harness.log.lines)
+
+    counts = []
+    for path in sorted(directory.glob("events.db.damaged-*[0-9]")):
+        with closing(sqlite3.connect(path)) as file:
+            counts += file.execute("SELECT count(*) FROM event").fetchone()
+    assert counts == [3, 0]
 
 
 @pytest.mark.parametrize("suffix", ["-shm", ""])

@@ -116,6 +116,17 @@ def test_damaged_file_is_renamed_and_reported(content: bytes, tmp_path: Path) ->
     assert state.load() == FENCES
 
 
+def test_a_second_unreadable_file_does_not_replace_the_first(tmp_path: Path) -> None:
+    others = {"fences.json.damaged": b'{"v": 0}', "fences.json.damaged.2": b'{"v": 9}'}
+
+    for name, content in others.items():
+        (tmp_path / "fences.json").write_bytes(content)
+        with pytest.raises(StateError, match=f"another version.* {name},"):
+            StateFile(str(tmp_path), KIND).load()
+
+    assert {each.name: each.read_bytes() for each in tmp_path.iterdir()} == others
+
+
 @pytest.mark.slow
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_load_or_raise_a_one_line_state_error(

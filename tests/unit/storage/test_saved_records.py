@@ -32,4 +32,4 @@ def test_saved_fence_that_would_make_peers_reject_every_heartbeat_is_not_loaded(
 ) -> None:
     StateFile(str(tmp_path), FENCES).save((Fence("", 1, True, "alpha"),))
     assert SavedRecords(str(tmp_path), Log()).load({}).fences == ()
-    assert (tmp_path / FENCES.damaged_name).exists()
+    assert (tmp_path / "fences.json.damaged").exists()

@@ -12,6 +12,7 @@ from supvisors.core.protocol.records import ApplicationRecord, Cause, DesiredSta
 from supvisors.daemon.log import Log
 from supvisors.storage.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
 from supvisors.storage.table_format import TableFormatError
+from tests.support.messages import assert_mentions
 
 PROMISE = Vote(3, "alpha", "1")
 HOST = HostRecord("beta", "boot", "secret")
@@ -56,6 +57,19 @@ def test_corrupt_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     assert writer.load() == SavedTable(is_lost=True)
     assert DAMAGED_NAME in writer.warnings()[0].title
     assert TableFile(str(tmp_path)).load().is_lost, "the next agent knows it too"
+
+
+def test_tables_of_other_versions_are_reported_and_all_kept(tmp_path: Path) -> None:
+    _, table = written(tmp_path)
+    others = {DAMAGED_NAME: b"svtable0" + table[8:], f"{DAMAGED_NAME}.2": b"svtable9" + table[8:]}
+
+    for name, content in others.items():
+        (tmp_path / FILE_NAME).write_bytes(content)
+        writer = TableWriter(str(tmp_path), Log(), print)
+        assert writer.load() == SavedTable(is_lost=True)
+        assert_mentions(writer.warnings()[0].title, "another version", name)
+
+    assert {each.name: each.read_bytes() for each in tmp_path.iterdir()} == others
 
 
 def test_file_with_a_timestamp_that_peers_reject_counts_as_damaged(tmp_path: Path) -> None:
