@@ -92,12 +92,10 @@ test-supervisor-4.2: $(VENV_4_2)/.ready setup  ## run the tests with real superv
 test-package: $(addprefix test-package-,$(DEBIAN))  ## test the release files and the tutorial on private Debian 12 and 13 hosts (needs root): DEBIAN=trixie
 
 # The tests that do not depend on the Debian release run only with the first one.
-# The package of 3.0.0b1 is built on this machine, so it works only on Debian 12.
 test-package-%: $(DEV) setup-net setup-package dist
 	SUPVISORS_DEBIAN=$* $(BIN)/python -m tests.release.package.build_package
 	SUPVISORS_DEBIAN=$* SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP --numprocesses $(CORES) --dist loadfile \
 	  $(if $(filter $*,$(firstword $(DEBIAN))),,$(patsubst %,--ignore tests/release/package/test_%.py,dist uv)) \
-	  $(if $(filter $*,bookworm),,--ignore tests/release/package/test_upgrade_from_3_0_0b1.py) \
 	  tests/release/package $(ARGS)
 
 # The package is built again only if it is missing or older than its sources.

@@ -75,7 +75,7 @@ def _link(path: Path, target: Path) -> None:
 
 
 def debian_version(version: str) -> str:
-    """Convert a Python version, such as `3.0.0b1`, so that dpkg sorts it as pip does.
+    """Convert a Python version, such as `3.0.0rc1`, so that dpkg sorts it as pip does.
 
     A tilde sorts before everything else, even before the end of the version.
     """

@@ -80,8 +80,6 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0  # the upgrade test builds release 3.0.0b1 from its commit
       # `make dist` reads the date of the last commit, and the checkout belongs to another user.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2

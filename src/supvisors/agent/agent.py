@@ -626,9 +626,6 @@ class Agent:
     def handle_call(self, call: CallFrame) -> None:
         """Run a command that was received through supervisord's XML-RPC interface."""
         params = [msgspec.json.decode(param) for param in call.params]
-        if call.method in ROUTED:  # an older plugin does not know the newer parameters
-            params = ROUTED[call.method].with_defaults(params)
-
         by = call.by if CALLER_NAME.fullmatch(call.by) else ""
         send = partial(self._link.respond, call.id)
         invocation = Invocation(

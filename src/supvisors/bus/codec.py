@@ -58,7 +58,7 @@ from supvisors.core.protocol.records import DesiredState
 from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
-VERSION: Final = 5
+VERSION: Final = 6
 #: The reason under which messages of another bus version are counted.
 VERSION_MISMATCH: Final = "incompatible protocol version"
 #: The size limit of a heartbeat or record. A longer record is not sent, so peers detect a gap and

@@ -197,7 +197,7 @@ class ProcessFacts:
             ended.spawn_error,
             restarts,
             cause.text,
-            str(cause.published_code),
+            str(cause.code),
             cause.previous_address,
         )
 
@@ -247,7 +247,7 @@ class ProcessInfo:
         index: `process_num` minus `numprocs_start`, or None if its name does not use `process_num`.
         program: the name in its `[program:x]` section, or '' if that is not known.
         has_log: some of its output goes to a file, so `supvisors tail` can show it.
-        start_mode: None if it is not known, as under the plugin of 3.0.0b1.
+        start_mode: how its section lets it start, or None if that is not known.
         digest: identifies the loaded definition of its group, or is '' if that is not known. It
             could confirm the guess of a password, so no message or query shows it.
         floating_ip: the floating address that it holds while it runs, or ''.

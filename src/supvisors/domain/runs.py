@@ -125,7 +125,7 @@ class CauseCode(StrEnum):
     OPERATOR = "operator"
     #: A configuration update or a reload.
     UPDATE = "update"
-    #: An update is being reverted. This code is only published; see `ProcessCause.published_code`.
+    #: An update is being reverted.
     REVERT = "revert"
     #: The process has exited by itself, as expected.
     COMPLETED = "completed"
@@ -159,17 +159,6 @@ class ProcessCause(NamedTuple):
     details: str = ""
     previous_address: str = ""
 
-    @property
-    def published_code(self) -> CauseCode:
-        """The code for clients, which accept any code.
-
-        Agents and plugins of 3.0.0b1 reject a code that they do not know, in messages and in
-        files. Internally, a reversal is therefore an UPDATE whose `details` are REVERT.
-        """
-        if self.code is CauseCode.UPDATE and self.details == CauseCode.REVERT:
-            return CauseCode.REVERT
-        return self.code
-
 
 BY_NOTHING: Final = ProcessCause()
 BY_AUTOSTART: Final = ProcessCause(CauseCode.AUTOMATIC, "Supervisor started it automatically")
@@ -180,9 +169,7 @@ BY_AUTORESTART: Final = ProcessCause(CauseCode.RECOVERY, "Supervisor restarted i
 BY_SHUTDOWN: Final = ProcessCause(CauseCode.SHUTDOWN, "Supervisor was shut down")
 BY_RELOAD: Final = ProcessCause(CauseCode.UPDATE, "Supervisor was reloaded")
 BY_UPDATE: Final = ProcessCause(CauseCode.UPDATE, "a configuration update replaced or removed it")
-BY_REVERSAL: Final = ProcessCause(
-    CauseCode.UPDATE, "a configuration update was reverted", CauseCode.REVERT.value
-)
+BY_REVERSAL: Final = ProcessCause(CauseCode.REVERT, "a configuration update was reverted")
 BY_SELF_FENCE: Final = ProcessCause(
     CauseCode.SELF_FENCE, "its host lost contact with the master", "self_fence"
 )

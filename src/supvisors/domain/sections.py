@@ -32,7 +32,7 @@ CHECK_OPTIONS: Final = frozenset({"readiness", "liveness", "memory_limit"})
 #: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
 _LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
 #: Stands in the cluster's rules for a part of a check that comes from a host's environment. It is
-#: valid wherever a check allows a text, so that 3.0.0b1 can read these rules.
+#: valid wherever a check allows a text, so these rules need no parser of their own.
 HIDDEN_TEXT: Final = "__hidden__"
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"

@@ -93,7 +93,7 @@ class SupervisorActions:
             "restart_unhealthy": self._restart_unhealthy,
             "restart": self._restart,
             "shutdown": self._shutdown,
-            "witness": self._handle_probe_request,
+            "answer_probes": self._handle_probe_request,
             "reread": lambda argument="": json.dumps(update.reread(is_preview=bool(argument))),
             "deploy": lambda argument: update.perform(StepCommand.decode(argument)).encode(),
             "failure_output": lambda: json.dumps(update.failure_output()),

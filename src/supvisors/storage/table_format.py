@@ -25,22 +25,12 @@ from supvisors.core.protocol.messages import (
     Version,
     Vote,
 )
-from supvisors.core.protocol.records import (
-    Deployment,
-    HostRecord,
-    HostStep,
-    Machine,
-    ReleaseMark,
-    TableRecord,
-)
+from supvisors.core.protocol.records import HostRecord, Machine, TableRecord
 
 #: The longest JSON that is accepted, which is enough for about 400,000 records.
 JSON_BYTES_MAX: Final = 256 * 1024 * 1024
 
 _KINDS: Final = {kind.__name__: kind for kind in get_args(TableRecord)}
-#: The kinds that 3.0.0b1 does not know. It would reject a whole table that had them among the
-#: others, which would break a downgrade, and a director that returns without having been upgraded.
-_ADDED_KINDS: Final = frozenset(kind.__name__ for kind in (Deployment, HostStep, ReleaseMark))
 _DECODERS: Final[dict[str, msgspec.json.Decoder[Any]]] = {
     name: msgspec.json.Decoder(list[kind])  # type: ignore[valid-type]
     for name, kind in _KINDS.items()
@@ -53,13 +43,11 @@ class TableFormatError(Exception):
     """The bytes are damaged, or were not written by this module. The text quotes no record."""
 
 
-class _Batch(msgspec.Struct, omit_defaults=True):
+class _Batch(msgspec.Struct):
     base: Version | None
     version: Version
     #: lists of records, by the name of their class
     records: dict[str, msgspec.Raw]
-    #: the same for the kinds that a reader may ignore if it does not know them
-    added: dict[str, msgspec.Raw] = {}
 
 
 class _Saved(msgspec.Struct):
@@ -129,14 +117,12 @@ def _form_of(batch: Batch) -> _Batch:
     for record in batch.records:
         groups[type(record).__name__].append(record)
     records = {name: msgspec.Raw(msgspec.json.encode(group)) for name, group in groups.items()}
-    added = {name: records.pop(name) for name in sorted(_ADDED_KINDS.intersection(records))}
-    return _Batch(batch.base, batch.version, records, added)
+    return _Batch(batch.base, batch.version, records)
 
 
 def _batch_of(form: _Batch) -> Batch:
-    known = form.records | {name: each for name, each in form.added.items() if name in _KINDS}
     try:
-        groups = [_DECODERS[name].decode(group) for name, group in known.items()]
+        groups = [_DECODERS[name].decode(group) for name, group in form.records.items()]
     except (KeyError, msgspec.MsgspecError, UnicodeError, RecursionError):
         raise TableFormatError("a record is invalid or of an unknown type") from None
     records = (_repaired(record) for group in groups for record in group)

@@ -9,8 +9,7 @@ The marker is an empty file that changes its name, which also works on a full di
 - `events.open`: a supervisord may have events that are not in the journal.
 - `events.complete`: the journal has all events up to the end of a shutdown.
 
-Neither exists before the first start, or after an upgrade from 3.0.0b1. All functions wait for the
-disk, and can raise `OSError`.
+Neither exists before the first start. All functions wait for the disk, and can raise `OSError`.
 """
 
 from __future__ import annotations

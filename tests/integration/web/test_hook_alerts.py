@@ -183,21 +183,12 @@ def test_a_paused_application_alerts_only_after_its_pause() -> None:
     assert hosts.states == "DOWN RAISED"
 
 
-def test_alerts_that_an_older_version_has_saved_end_without_being_repeated() -> None:
-    hosts = Hosts()
-    hosts.saved["a"].known = {"alarm shop": "shop is DOWN", "warnings old": str(LOOP)}
-    hosts.restart("a")
-    hosts.run(20, "abc", "DOWN", [LOOP])
-    hosts.run(20)
-    assert hosts.states == "HEALTHY CLEARED"
-
-
 @pytest.mark.parametrize(
     ("process", "outlook"),
     [
         ({"is_moving": True, "address": "b"}, "moving to b"),
         ({"is_moving": True}, "moving to another host"),
-        ({}, "shop:web: it has no host"),
+        ({"is_moving": False}, "shop:web: it has no host"),
     ],
 )
 def test_an_alarm_names_the_lost_host_and_what_follows(

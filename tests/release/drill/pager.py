@@ -97,7 +97,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         with suppress(OSError, ValueError):  # the sender has lost its power or its network
             body = json.loads(self.rfile.read(int(self.headers["content-length"])))
-            facts = body.get("alert", ""), body["state"], body["text"]  # 3.0.0b1 has no `alert`
+            facts = body["alert"], body["state"], body["text"]
             self.server.messages.append(Message(time.monotonic(), self.client_address[0], *facts))
             self.send_response(200)
             self.end_headers()

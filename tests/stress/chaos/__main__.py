@@ -32,7 +32,7 @@ def main() -> int:
     args = _parse_arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the hosts are removed
     if args.actions:
-        return int(run_sessions(args.seed, args.actions, is_old_release=args.old_release) > 0)
+        return int(run_sessions(args.seed, args.actions) > 0)
 
     layout = Layout(NAMES[: args.hosts], args.engine, args.hostile)
     until_s = time.monotonic() + args.seconds
@@ -115,10 +115,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--faults", type=Kind, nargs="*", choices=list(Kind), default=list(Kind))
     add("--commands", type=RpcAction, nargs="*", choices=list(RpcAction), default=list(RpcAction))
     add("--actions", type=int, help="instead of storms, run this many actions of a random operator")
-    add("--old-release", action="store_true", help="give the operator release 3.0.0b1")
     args = parser.parse_args()
-    if args.old_release and not args.actions:
-        parser.error("only the random operator supports --old-release: add --actions")
     if args.hostile and args.engine is not Engine.MESH:
         parser.error("the hostile member supports only the mesh: omit --hostile or --engine")
     if args.engine is not Engine.MESH and args.hosts < 4:

@@ -49,8 +49,8 @@ RELAYED: Final = [
     b'{"type":"follow","session":"s","number":1,"wants_summary":true}',
     b'{"type":"recall","address":"m","boot":"b1","after":3}',
     b'{"type":"replay","after":["j",4],"since_ms":0}',
-    b'{"type":"command","method":"get_status","params":["a",1,true],"by":"ann","heard_ms":5}',
-    b'{"items":[{"source":["m","b1",2]}],"lives":{"m":[["b1",2]]},"journal":["j",4]}',
+    b'{"type":"command","method":"get_status","params":["a",1,true],"by":"ann","heartbeat_ms":5}',
+    b'{"items":[{"source":["m","b1",2]}],"incarnations":{"m":[["b1",2]]},"journal":["j",4]}',
     b'{"identity":"j","safe":3,"records":[],"next":4,"gone":1}',
     b'{"source":["m","b1",2],"gone":true}',
 ]

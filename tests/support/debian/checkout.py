@@ -32,7 +32,7 @@ def recipes_root() -> Path:
     return debian_root("recipes", sorted([*packages, "supervisor"]))
 
 
-def checkout_with_libraries(checkout: Path = ROOT) -> bytes:
+def checkout_with_libraries() -> bytes:
     """Return a tar archive of src/supvisors and its installed dependencies, except Supervisor."""
     locked = re.findall(r"^([\w-]+)==", (ROOT / "requirements.lock").read_text(), re.M)
     # With Supervisor 4.2, sys.path also has the copies of libraries that setuptools contains.
@@ -46,16 +46,16 @@ def checkout_with_libraries(checkout: Path = ROOT) -> bytes:
     }
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:
-        tar.add(checkout / "src/supvisors", "supvisors")
+        tar.add(ROOT / "src/supvisors", "supvisors")
         for entry in entries:
             tar.add(Path(installed, entry), entry)
     return archive.getvalue()
 
 
-def form_cluster(hosts: Mapping[str, Host], checkout: Path = ROOT) -> None:
+def form_cluster(hosts: Mapping[str, Host]) -> None:
     """Install the checkout on alpha, beta and gamma, and join them as the README does."""
     alpha = hosts["alpha"]
-    archive = checkout_with_libraries(checkout)
+    archive = checkout_with_libraries()
     for host in hosts.values():
         host.run(INSTALL, stdin=archive)
         host.wait_for("supervisorctl pid")

@@ -26,8 +26,6 @@ PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
 OLD_SUPERVISOR = PEERS / "supervisor-4.2"
 AXE = ROOT / "ui/node_modules/axe-core/axe.min.js"
-#: The commit of release 3.0.0b1, from which the upgrade test builds the old package.
-OLD_RELEASE_COMMIT = "2919c28f9ca3ed164f243e325d476bced423ae50"
 
 #: The make targets that `@pytest.mark.long` can name, and the environment variable each one sets.
 LONG_TARGETS = {
@@ -159,11 +157,6 @@ REQUIREMENTS = {
     "dpkg": Requirement(_programs("dpkg"), "run the tests on Debian"),
     "mmdebstrap": Requirement(_programs("mmdebstrap"), _apt("mmdebstrap")),
     "debian-12": Requirement(_is_debian_12, "run the tests on Debian 12 with Python 3.11"),
-    "release-3.0.0b1": Requirement(
-        lambda: _succeeds("git", "-C", str(ROOT), "cat-file", "-e", OLD_RELEASE_COMMIT),
-        f"use a Git clone that has commit {OLD_RELEASE_COMMIT[:8]}; "
-        "in a shallow clone, run 'git fetch --unshallow'",
-    ),
     "micromamba": Requirement(_programs("micromamba"), "add micromamba to the PATH"),
     "user-namespaces": Requirement(
         lambda: _succeeds("unshare", "--user", "--map-root-user", "--net", "ip", "addr"),

@@ -50,11 +50,11 @@ def test_warns_about_a_server_that_never_connects_until_it_is_stopped() -> None:
     assert not server.watch.warnings()
 
 
-def test_does_not_warn_about_an_older_server_without_a_probe() -> None:
+def test_does_not_warn_about_a_server_that_exits_during_each_probe() -> None:
     server = Server()
     for _ in range(2 * FAILURES_MAX):
         server.watch.probe()
-        server.replies.pop()(fault="FAILED", text="the HTTP server is older than the agent")
+        server.replies.pop()(fault="FAILED", text="the HTTP server has exited")
     assert not server.watch.warnings()
 
 

@@ -464,8 +464,3 @@ def test_an_invalid_host_name_gives_a_one_line_error() -> None:
     check_one_line(
         run("events", "--connect", "a b", "--port", "1"), 1, "a b:1", "correct --connect"
     )
-
-
-def test_host_with_a_key_is_rejected_because_it_once_named_the_publisher() -> None:
-    done = run("events", "--host", "beta", "--key", "file", "--server-key", "key")
-    check_one_line(done, 2, "--connect beta")

@@ -115,10 +115,10 @@ def test_incidents_are_printed_by_default_and_filtered_by_the_names_involved(
         assert capsys.readouterr().out.splitlines() == lines[:2]
 
 
-def test_every_entry_is_listed_if_the_agent_is_too_old_for_incidents(
+def test_every_entry_is_listed_if_the_incidents_are_unavailable(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    stub = Stub(get_history=[LOST], get_incidents=refused("UNKNOWN_METHOD", "get_incidents"))
+    stub = Stub(get_history=[LOST], get_incidents=refused("FAILED", "the disk hangs"))
     with serving(stub, tmp_path) as conf:
         history(conf=conf)
 

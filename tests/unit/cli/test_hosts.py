@@ -54,7 +54,7 @@ def test_drain_to_an_outdated_host_needs_confirmation(
 ) -> None:
     step = {"step": 2, "verb": "start", "namespec": "shop:web", "address": "gamma"}
     plan = {"steps": [step], "down": [], "problems": [], "notes": [], "risks": ["it is outdated"]}
-    stub = Stub(plan_drain=plan, examine_host=refused("FAILED", "it runs an older version"))
+    stub = Stub(plan_drain=plan, examine_host=refused("FAILED", "it does not respond"))
     stub.answers["get_all_process_info"] = []
     with serving(stub, tmp_path) as conf, pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys.stdin, "isatty", lambda: is_terminal)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import signal
 from pathlib import Path
 from typing import Any
@@ -104,10 +103,10 @@ def test_marker_of_an_orderly_shutdown_is_valid_for_one_start(tmp_path: Path, lo
     assert not files_in(tmp_path, logger).open_event_marker()
 
 
-def test_no_events_count_as_lost_at_a_first_start_or_upgrade(tmp_path: Path, logger: Any) -> None:
+def test_no_events_count_as_lost_at_a_first_start(tmp_path: Path, logger: Any) -> None:
     assert files_in(tmp_path / "new", logger).open_event_marker()
-    stored = Path(__file__).parents[1] / "storage/release_3_0_0b1/single"
-    assert files_in(shutil.copytree(stored, tmp_path / "old"), logger).open_event_marker()
+    (tmp_path / "empty").mkdir(mode=0o700)
+    assert files_in(tmp_path / "empty", logger).open_event_marker()
 
 
 def test_events_count_as_lost_without_a_usable_state_dir(logger: Any) -> None:

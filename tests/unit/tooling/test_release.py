@@ -34,7 +34,7 @@ def test_page_names_the_current_version(page: str) -> None:
 
 @pytest.mark.needs("dpkg")
 def test_dpkg_sorts_versions_as_pip_does() -> None:
-    versions = ["2.0.0", "3.0.0", "3.0.0b1", "3.0.0b2", "3.0.0b2.dev0", "3.0.0rc1", "3.0.0.dev0"]
+    versions = ["2.0.0", "3.0.0", "3.0.0b3", "3.0.0b4", "3.0.0b4.dev0", "3.0.0rc1", "3.0.0.dev0"]
     for older, newer in itertools.pairwise(map(debian_version, sorted(versions, key=Version))):
         subprocess.run(["dpkg", "--compare-versions", older, "lt", newer], check=True)
 

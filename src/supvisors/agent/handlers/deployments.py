@@ -105,7 +105,6 @@ def begin_deployment(
     _check_range("timeout", timeout, 0)
     _check_range("healthy_time", healthy_time, 0)
     lookup.check_master(context.view)
-    lookup.check_upgraded(context.view, "nothing was updated", context.view.directors)
 
     def submit(context: CommandContext, readings: _Readings) -> Deferred[int]:
         if readings.problems:

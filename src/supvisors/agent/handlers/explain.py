@@ -146,7 +146,7 @@ def _facts(
         "spawn_error": exit_facts.spawn_error,
         "restarts": info.restarts,
         "cause": where.cause.text,
-        "cause_code": where.cause.published_code.value,
+        "cause_code": where.cause.code.value,
         "cause_details": where.cause.details,
         "previous_address": where.cause.previous_address,
         "decided": where.decided,

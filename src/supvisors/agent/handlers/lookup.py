@@ -6,7 +6,7 @@ The error for an unknown name suggests a similar one, or else lists the valid na
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import TypeVar
 
@@ -188,22 +188,6 @@ def check_master(view: ClusterView) -> None:
         )
     if view.master is None:
         raise _without_master(view, "no master")
-
-
-def check_upgraded(view: ClusterView, result: str, hosts: Collection[str] = ()) -> None:
-    """Reject a deployment or a pause if an agent would ignore it, and drop it as the master.
-
-    Args:
-        result: the beginning of the error message.
-        hosts: those that matter, or none for all hosts.
-    """
-    for host, version in view.versions:
-        if version == "3.0.0b1" and host in (hosts or (host,)):
-            raise CommandRejectedError(
-                "FAILED",
-                f"{result}, because the agent of {host} runs Supvisors {version}. Hint: upgrade "
-                "all hosts first; see 'supvisors cluster versions'",
-            )
 
 
 def check_quorum(view: ClusterView) -> None:

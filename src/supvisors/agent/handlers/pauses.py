@@ -28,7 +28,6 @@ def pause(context: CommandContext, applications: str, reason: str) -> Deferred[b
                 "nor fences it. Hint: leave it out",
             )
 
-    lookup.check_upgraded(context.view, "nothing was paused")
     return _send(context, Request("pause", names, reason=reason))
 
 

@@ -23,7 +23,7 @@ from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
 from supvisors.domain.model import Distribution, ProcessStatus
-from supvisors.domain.sections import HIDDEN_TEXT, GroupSections, Section
+from supvisors.domain.sections import GroupSections, Section
 from supvisors.rules.summary import describe_moves
 
 FILE_NAME_LENGTH_MAX: Final = 500
@@ -64,17 +64,8 @@ def check_sections(context: CommandContext, texts: Mapping[str, str]) -> Checked
 
 def adopt_rules(context: CommandContext, groups: GroupSections) -> Deferred[bool] | None:
     """Store the rule options of this host's groups that have none yet; return None if all have."""
-    # An agent of 3.0.0b1 would send the placeholder as the token, and restart a healthy service.
-    if any(version == "3.0.0b1" for _, version in context.view.versions):
-        groups = {name: tuple(map(_without_hidden_checks, each)) for name, each in groups.items()}
-
     checked = _check_sections(context, {context.view.local: groups}, is_adoption=True)
     return Deferred(_master_request(context, checked)) if checked is not None else None
-
-
-def _without_hidden_checks(section: Section) -> Section:
-    options = {name: each for name, each in section.options.items() if HIDDEN_TEXT not in each[0]}
-    return section._replace(options=options)
 
 
 def _check_sections(

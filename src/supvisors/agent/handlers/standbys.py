@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.context import CommandContext, Deferred
 from supvisors.agent.handlers.remote import query_host
 from supvisors.api.results import ExaminationBody, StandbysBody, StandbysPart
 from supvisors.core.view import StandbyStatus
@@ -14,14 +14,6 @@ from supvisors.core.view import StandbyStatus
 def examine_host(context: CommandContext, name: str) -> Deferred[ExaminationBody]:
     """Make a host examine its programs with `failover`, or poll for the end of that."""
     lookup.check_address(context.addresses, name)
-
-    # An agent of 3.0.0b1 could not decode the call. Its plugin reports no digests.
-    if not any(each.address == name and each.info.digest for each in context.view.infos):
-        raise CommandRejectedError(
-            "FAILED",
-            f"{name} cannot examine its programs, because it has not reported any or runs an older "
-            "version. Hint: see 'supvisors status' and 'supvisors cluster versions'",
-        )
     return query_host(context, name, "examine", ExaminationBody)
 
 

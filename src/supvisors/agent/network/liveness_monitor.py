@@ -539,7 +539,7 @@ class LivenessMonitor:
         while True:
             secret, host, port = self.endpoint()
             try:
-                done = await self._tap.do("witness", secret=secret, host=host, port=port)
+                done = await self._tap.do("answer_probes", secret=secret, host=host, port=port)
             except TapError:
                 pass  # supervisord is reloading or has died, which the tap link handles
             else:

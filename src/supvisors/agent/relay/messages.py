@@ -88,7 +88,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
     method: Name
     params: list[str | int | bool]
     by: Name
-    heartbeat_ms: Number = msgspec.field(name="heard_ms")  # as 3.0.0b1 sends it
+    heartbeat_ms: Number
     key: Name = ""
     role: Role = Role.ADMIN
     is_from_supervisorctl: bool = False
@@ -147,10 +147,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")
-    # The name is the one that 3.0.0b1 sends.
-    incarnations: dict[str, list[tuple[str, int]]] | None = msgspec.field(
-        default=None, name="lives"
-    )
+    incarnations: dict[str, list[tuple[str, int]]] | None = None
     ends_snapshot: bool = False
     journal: tuple[str, int] | None = None
     summary: ClusterSummary | None = None

@@ -61,8 +61,7 @@ class HttpWatch:
     def _on_reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
         self._is_awaiting_reply = False
 
-        # The result is why the request failed. A fault is no failure: the server has just exited,
-        # or it is older than the agent and has no probe.
+        # The result is why the request failed. A fault is no failure: the server has just exited.
         if result and not fault:
             self._reason = str(result)
         else:

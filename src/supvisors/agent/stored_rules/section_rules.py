@@ -230,12 +230,10 @@ class SectionWatch:
             self._local = report, list(itertools.islice(found, WARNINGS_MAX))
         yield from self._local[1]
 
-        # Under the plugin of 3.0.0b1, the checks in use are those of the cluster's rules.
-        values_of = written_values if report.loaded_checks is None else shared_values
         differing = [
             (name, sections)
             for name, sections in report.written.items()
-            if values_of(sections) != values_of(stored.groups.get(name, ()))
+            if shared_values(sections) != shared_values(stored.groups.get(name, ()))
         ]
         for name, sections in differing[:WARNINGS_MAX]:
             _, error = self._attempts.get(name, (0, ""))
@@ -259,7 +257,7 @@ class SectionWatch:
 def _check_notices(report: WarningsFrame) -> Iterator[Notice]:
     """Yield warnings about loaded checks that are invalid, or that differ from the files."""
     for group, written in report.written_checks.items():
-        by_process = (report.loaded_checks or {}).get(group, {})
+        by_process = report.loaded_checks.get(group, {})
         loaded = {each.section.header: each.section for each in by_process.values()}.values()
 
         for error in check_errors(loaded):

@@ -71,17 +71,7 @@ class HostMaintenance:
             return await self._check
 
         done = await do(action)
-        if action != "reread":
-            return done
-
-        # The action had no argument in 3.0.0b1.
-        if done.fault == "INCORRECT_PARAMETERS":
-            return _failed(
-                f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}, which "
-                "cannot take part in an update. Hint: drain the host and restart its supervisord, "
-                "or run 'supervisorctl update' there"
-            )
-        if done.fault:
+        if action != "reread" or done.fault:
             return done
 
         read = json.loads(done.result)

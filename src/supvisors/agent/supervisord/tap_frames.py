@@ -45,7 +45,7 @@ from supvisors.domain.runs import (
 from supvisors.domain.sections import GroupSections, LoadedChecks, UnreadOption
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
-TAP_VERSION = 4
+TAP_VERSION = 5
 
 
 class ExitFrame(msgspec.Struct):
@@ -106,9 +106,8 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     file: str
     options: dict[str, str]
     problems: dict[str, str]
-    # These two have their names from 3.0.0b1; see `TAP_VERSION` in `plugin/tap/ring.py`.
-    pid_table_path: str = msgspec.field(default="", name="roll")
-    probe_secret: str = msgspec.field(default="", name="witness")
+    pid_table_path: str = ""
+    probe_secret: str = ""
     instance: str = ""
     conf: str = ""
     plugin: str = ""
@@ -242,8 +241,7 @@ class WarningsFrame(msgspec.Struct, tag="warnings"):
         loaded: the groups that had `failover` when they were loaded.
         unread: the options of that reading which look like rules, but are not in `written`.
         written_checks: the health checks of that reading, with or without `failover`.
-        loaded_checks: the checks that apply, by group and process name. It is None under the
-            plugin of 3.0.0b1, which has only those of the cluster's rules.
+        loaded_checks: the checks that apply, by group and process name.
     """
 
     warnings: tuple[Notice, ...]
@@ -251,7 +249,7 @@ class WarningsFrame(msgspec.Struct, tag="warnings"):
     loaded: tuple[str, ...] = ()
     unread: tuple[UnreadOption, ...] = ()
     written_checks: GroupSections = {}
-    loaded_checks: Mapping[str, Mapping[str, LoadedChecks]] | None = None
+    loaded_checks: Mapping[str, Mapping[str, LoadedChecks]] = {}
 
     @property
     def loaded_sections(self) -> GroupSections:

@@ -375,7 +375,7 @@ class TapLink:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
             self.status = command
-            self.loaded_checks = command.loaded_checks or {}
+            self.loaded_checks = command.loaded_checks
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
         elif isinstance(command, TriggerFrame):

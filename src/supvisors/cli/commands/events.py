@@ -102,13 +102,6 @@ def events(
     status 1.
     """
     chosen = _parse_headers(headers or [])
-
-    # In 3.0.0b1, these options connected to that host. A script must not silently read another.
-    if address and publisher is None and (key or address[-1] == EVENT_HOST):
-        raise typer.BadParameter(
-            "--host only selects the events of a host. Hint: name the machine to connect to "
-            f"with --connect {address[-1]}, or with --connect localhost for this one"
-        )
     host = publisher or EVENT_HOST
 
     # Only the configured event port is known to belong to the supervisord of the configuration.

@@ -63,7 +63,7 @@ def history(
         try:
             incidents = agent.get_incidents(seconds=seconds)
         except CommandError as error:
-            # An older agent, or one whose disk hangs, still has the entries. Otherwise this raises.
+            # An agent whose disk hangs still has the entries. Otherwise this raises.
             agent.get_history(0)
             print_notice(f"listing every entry, because the incidents are unavailable: {error}")
 

@@ -91,6 +91,6 @@ def _examined_preview(agent: AgentClient, preview: Callable[[], DryRunBody]) -> 
 
 
 def _is_examining(agent: AgentClient, host: str) -> bool:
-    with suppress(CommandError):  # for example, the host runs an older version
+    with suppress(CommandError):  # for example, the host has just been lost
         return not agent.examine_host(host)["is_finished"]
     return False

@@ -431,7 +431,7 @@ class RunControl:
         is_retry = command is not None and self.tracker.is_retry(hooks.namespec, command)
         hooks.causes.is_counted_restart = is_retry
         if command is not None:
-            # The master has not received this definition yet, or runs an earlier version.
+            # The master has not received this definition yet.
             is_sequenced = self.tracker.instruction(hooks.namespec).is_sequenced
             if is_sequenced and is_job(hooks.process.config):
                 self.tracker.cancel(hooks.namespec, command)

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping
 
 #: The version of the protocol between plugin and agent. After an upgrade, the old plugin starts the
 #: new agent until supervisord restarts. With another version that agent cannot start, and a reload
-#: would leave all programs with `failover` stopped. So keep the names that 3.0.0b1 uses.
-TAP_VERSION = 4
+#: would leave all programs with `failover` stopped. So a published version must not change in 3.x.
+TAP_VERSION = 5
 
 #: The number of records kept for a slow, disconnected or restarted agent: about 10 MiB at most.
 RING_RECORDS = 20_000

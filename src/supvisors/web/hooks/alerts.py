@@ -133,20 +133,6 @@ class AlertWatch:
         for key in self._present(summary):
             self._alerts.setdefault(key, Alert(changed_ms=now_ms)).is_own = True
 
-    def convert(self, known: dict[str, str], summary: ClusterSummary, *, is_own: bool) -> None:
-        """Take over the alerts that 3.0.0b1 has saved among the texts of other notifications."""
-        ids: dict[str, str] = {}
-        for warning, text in zip(summary.warning_details, summary.warnings, strict=False):
-            ids |= dict.fromkeys((warning["id"], text), conditions.alert_id(warning))
-
-        for old_key in [each for each in known if each.startswith(("alarm ", "warnings "))]:
-            header, _, name = old_key.partition(" ")
-            text = known.pop(old_key)
-            key = ids.get(name) or ids.get(text) or f"{header}:{name}"
-            states = {f"{name} is {state}": state for state in ("DEGRADED", "DOWN")}
-            if state := states.get(text) if header == "alarm" else "RAISED":
-                self._alerts[key] = Alert(state, text, is_own=is_own)
-
     def compare(
         self, now_ms: int, summary: ClusterSummary, notifier: str, paused: Collection[str]
     ) -> Iterator[Notification]:

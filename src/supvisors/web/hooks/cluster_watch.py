@@ -107,7 +107,6 @@ class ClusterWatch:
             self._is_watching = True
             for body, _ in self._cluster.statuses():
                 self._compare(now_ms, body, report_new=False)
-            self.alerts.convert(self.known, summary, is_own=self.was_notifier)
             if self._must_catch_up:
                 self.alerts.claim(now_ms, summary)
         alerts = self.alerts.compare(now_ms, summary, self._notifier, self.paused)

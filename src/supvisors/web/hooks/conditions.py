@@ -193,13 +193,12 @@ def _describe(application: str, problem: Mapping[str, Any], summary: ClusterSumm
     if not summary.master:
         return event
 
-    # An agent of 3.0.0b1 does not send `is_moving`.
     processes = _processes_of(application, problem)
-    if targets := sorted({each["address"] for each in processes if each.get("is_moving")} - {host}):
+    if targets := sorted({each["address"] for each in processes if each["is_moving"]} - {host}):
         return f"{event}; moving to {' and '.join(targets[:NAMES_MAX])}"
 
     # The master chooses the new host only when the old copy must have stopped.
-    if any(each.get("is_moving") for each in processes):
+    if any(each["is_moving"] for each in processes):
         ready = summary.standbys.get(application, {}).get("ready", ())
         where = " or ".join(ready) if 0 < len(ready) <= NAMES_MAX else "another host"
         return f"{event}; moving to {where}"

@@ -214,8 +214,8 @@ class ShopCluster:
 
 
 @contextmanager
-def shop_cluster(directory: Path, checkout: Path) -> Iterator[ShopCluster]:
-    """Boot three hosts, and join them with `init` and `join` from the sources of a checkout."""
+def shop_cluster(directory: Path) -> Iterator[ShopCluster]:
+    """Boot three hosts, and join them with `init` and `join` from the sources of this checkout."""
     (directory / "shared").mkdir(parents=True)
     for log in directory / "shared/jobs", directory / "shared/requests":
         log.touch()
@@ -232,7 +232,7 @@ def shop_cluster(directory: Path, checkout: Path) -> Iterator[ShopCluster]:
             host.run("systemctl disable --now nginx redis-server")
             host.write("/srv/shop/shop.py", (ROOT / "examples/shop.py").read_text())
             host.write("/etc/supervisor/conf.d/pager.conf", pager.section)
-        form_cluster(hosts, checkout)
+        form_cluster(hosts)
 
         cluster = ShopCluster(hosts, pager, directory)
         stack.enter_context(cluster.observer.running())

@@ -11,11 +11,9 @@ import itertools
 import random
 import shutil
 import subprocess
-import tempfile
 import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.stress.chaos.random_operator.actions import (
@@ -30,7 +28,6 @@ from tests.stress.chaos.random_operator.expectations import Expectations
 from tests.stress.chaos.random_operator.inspection import Inspector
 from tests.stress.chaos.random_operator.releases import first_release
 from tests.support.live.cluster import pause
-from tests.support.runner.requirements import OLD_RELEASE_COMMIT
 from tests.support.tree import ROOT
 
 LOGS: Final = ROOT / "build" / "operator"
@@ -64,13 +61,12 @@ class Round(NamedTuple):
         return len(self.actions) + int(self.has_edit)
 
 
-def planned_rounds(seed: int, count: int, without: Collection[Action] = ()) -> Iterator[Round]:
+def planned_rounds(seed: int, count: int) -> Iterator[Round]:
     """Yield the rounds of a seed, until they have `count` actions."""
     rng = random.Random(seed)
 
     def choose(weights: Mapping[Action, int]) -> Action:
-        allowed = [each for each in weights if each not in without]
-        return rng.choices(allowed, [weights[each] for each in allowed])[0]
+        return rng.choices(list(weights), list(weights.values()))[0]
 
     while count > 0:
         has_edit = rng.random() < EDIT_SHARE
@@ -163,36 +159,27 @@ class Session:
         return Operator(self._cluster, self._expected, rng, concurrent)
 
 
-def run_sessions(first_seed: int, action_count: int, *, is_old_release: bool) -> int:
+def run_sessions(first_seed: int, action_count: int) -> int:
     """Run sessions until enough actions are done, and return the number that have failed."""
     failures = 0
     done = 0
-    without = [Operator.pause] if is_old_release else []
-    with tempfile.TemporaryDirectory() as old_checkout:
-        if is_old_release:
-            archive = subprocess.check_output(
-                ["git", "archive", OLD_RELEASE_COMMIT, "src"], cwd=ROOT
-            )
-            subprocess.run(["tar", "-x"], input=archive, cwd=old_checkout, check=True)
-        checkout = Path(old_checkout) if is_old_release else ROOT
-
-        for seed in itertools.count(first_seed):
-            rounds = list(planned_rounds(seed, min(SESSION_ACTIONS, action_count - done), without))
-            count, has_failed = _run_session(seed, rounds, checkout)
-            done += count
-            failures += int(has_failed)
-            if done >= action_count or not count:
-                break
+    for seed in itertools.count(first_seed):
+        rounds = list(planned_rounds(seed, min(SESSION_ACTIONS, action_count - done)))
+        count, has_failed = _run_session(seed, rounds)
+        done += count
+        failures += int(has_failed)
+        if done >= action_count or not count:
+            break
 
     print(f"{done} actions with the seeds {first_seed} to {seed}; {failures} of the seeds failed")
     return failures
 
 
-def _run_session(seed: int, rounds: Sequence[Round], checkout: Path) -> tuple[int, bool]:
+def _run_session(seed: int, rounds: Sequence[Round]) -> tuple[int, bool]:
     """Print the result of one seed, and return its number of actions and whether it has failed."""
     directory = LOGS / str(seed)
     shutil.rmtree(directory, ignore_errors=True)
-    with shop_cluster(directory, checkout) as cluster:
+    with shop_cluster(directory) as cluster:
         session = Session(cluster, seed)
         failure = session.run(rounds)
 
@@ -204,6 +191,5 @@ def _run_session(seed: int, rounds: Sequence[Round], checkout: Path) -> tuple[in
     print(f"seed {seed}: FAILED after {count} actions: {failure}")
     print("\n".join(f"  {step}" for step in cluster.steps))
     print(f"  The releases, the output of the commands and the logs are in {directory}.")
-    option = "" if checkout == ROOT else " ARGS=--old-release"
-    print(f"  To repeat it: make chaos-operator SEED={seed} ACTIONS={count}{option}", flush=True)
+    print(f"  To repeat it: make chaos-operator SEED={seed} ACTIONS={count}", flush=True)
     return count, True
