@@ -98,6 +98,7 @@ def test_reason_after_the_loss_of_a_host(tab: Tab, shop: Shop) -> None:
     assert shop.admin.post(f"processes/{DB}/move", {"address": "beta"}).status == 200
     expect_reason(tab, DB, f"An operator (eve by http) moved {DB} to beta")
     assert shop.admin.post("processes/tool:idle/start").status == 200
+    wait_copies(shop.cluster, "tool:idle", ["beta"])
     shop.cluster.kill_host("beta")
     expect_reason(tab, DB, "Moved from beta, which stopped responding")
     tab.page.set_viewport_size({"width": 1440, "height": 800})
