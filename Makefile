@@ -8,6 +8,8 @@ DEBIAN_PYTHON := /usr/bin/python3
 DEBIAN ?= bookworm trixie
 # `make live-long` and `make soak` multiply their repetitions and durations by this whole number.
 SCALE ?= 1
+# With SHARD=2/3, `make test-extra` and `make test-supervisor-4.2` run the second third of their tests.
+SHARD ?= 1/1
 # The tests start the same programs hundreds of times, so let Python cache their bytecode.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -25,7 +27,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -48,7 +50,7 @@ check: lint  ## run lint and the fast tests, which start no supervisord (90 seco
 test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
 	@$(TEST) --suite main $(ARGS)
 
-test-all: setup  ## run all tests that CI runs (half an hour), or some: ARGS="tests/integration -k reload"
+test-all: setup  ## run all tests that CI runs (15 to 40 minutes), or some: ARGS="tests/integration -k reload"
 	@$(TEST) $(ARGS)
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
@@ -81,11 +83,17 @@ clean:  ## remove all generated files, including .venv
 ##@ More tests:
 
 test-extra: setup  ## run only the tests that test-all adds to test
-	@$(TEST) --suite extra $(ARGS)
+	@$(TEST) --suite extra --shard $(SHARD) $(ARGS)
+
+# The files that take less than two seconds are left out.
+record-durations:  ## save the times of the last complete test-extra, which order and divide later runs
+	awk '/^[0-9]/ && $$1 >= 2 { printf "%.0f %s\n", $$1, $$2 }' build/test-logs/extra/durations.txt \
+	  > build/durations.txt
+	LC_ALL=C sort -k 2 build/durations.txt > tests/support/runner/durations.txt
 
 test-supervisor-4.2: $(VENV_4_2)/.ready setup  ## run the tests with real supervisords on Supervisor 4.2.5
 	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.support.runner \
-	  --logs build/test-logs/supervisor-4.2 \
+	  --logs build/test-logs/supervisor-4.2 --shard $(SHARD) \
 	  $(or $(ARGS),tests/unit/plugin tests/unit/cli tests/unit/supervisorctl tests/integration \
 	    --ignore tests/integration/clients --ignore tests/integration/ui)
 
@@ -121,7 +129,7 @@ coverage: setup  ## run the tests with branch coverage, including subprocesses: 
 	@$(BIN)/coverage run -m tests.support.runner $(ARGS); status=$$?; \
 	  $(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status
 
-live-long: setup setup-firefox  ## run the slow live tests, with longer faults (41 minutes); for more: SCALE=5
+live-long: setup setup-firefox  ## run the slow live tests, with longer faults (about an hour); for more: SCALE=5
 	@SUPVISORS_LIVE_LONG=$(SCALE) $(TEST) --target live-long $(ARGS)
 
 soak: setup setup-zmq41  ## run the endurance tests (35 minutes); for more: SCALE=10

@@ -2,7 +2,7 @@
 
 By default Hypothesis draws the same examples in every run, so that no test fails by chance.
 `pytest --hypothesis-profile=search` draws new examples, and many more of them.
-The `needs`, `long` and `also_in` markers are defined in tests/support/runner/plugin.py.
+The other markers are defined in tests/support/runner/plugin.py.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from pathlib import Path
 import hypothesis
 import pytest
 
+from tests.support.runner.recorded import DEFAULT_S, recorded_durations_s
 from tests.support.runner.suites import INTEGRATION
 
 _OWN_BASETEMP = pytest.StashKey[str]()
@@ -70,21 +71,15 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the integration tests as slow, and run the files with slow tests first.
+    """Mark the integration tests as slow, and run the longest files first.
 
-    Files are handed to workers one by one, so a long file at the end would run alone. Of the slow
-    files, those of the stress and unit tests come first. Those in `tests/integration/clients/`
-    come last, when their programs have been built.
+    Files are handed to workers one by one, so a long file at the end would run alone. Files without
+    a recorded time come first among the rest if they have slow tests.
     """
     for item in items:
         if item.path.is_relative_to(INTEGRATION):
             item.add_marker(pytest.mark.slow)
     long = {item.path for item in items if item.get_closest_marker("slow")}
-    items.sort(
-        key=lambda item: (
-            item.path not in long,
-            item.path.is_relative_to(INTEGRATION),
-            item.path.parent.name == "clients",
-        )
-    )
+    durations_s = recorded_durations_s()
+    items.sort(key=lambda item: (item.path not in long, -durations_s.get(item.path, DEFAULT_S)))
     gc.freeze()  # else every collection walks through thousands of tests

@@ -33,14 +33,34 @@ jobs:
       - run: make --keep-going lint docs lint-workflows
 
   test:
-    name: ${{ matrix.target }} (${{ matrix.python }})
+    name: test (${{ matrix.python }})
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+    container:
+      image: python:${{ matrix.python }}-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: make test
+
+  # The shards take about the same time, according to tests/support/runner/durations.txt.
+  test-extra:
+    name: test-extra (${{ matrix.python }}, ${{ matrix.shard }})
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
         python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
-        target: [test, test-extra]
+        shard: ["1/3", "2/3", "3/3"]
     container:
       image: python:${{ matrix.python }}-bookworm
       options: --privileged --init
@@ -55,21 +75,28 @@ jobs:
         with:
           go-version: stable
           cache: false
-      - run: make ${{ matrix.target }}
+      - run: make test-extra SHARD=${{ matrix.shard }}
         env:
-          # The recipes run only on the Python version of Debian 12.
-          ARGS: ${{ matrix.python != '3.11' && '--ignore=tests/integration/docs/test_recipes.py' || '' }}
+          # The private Debian hosts use the libraries of .venv, so they need the Python of Debian 12.
+          ARGS: >-
+            ${{ matrix.python != '3.11' && '--ignore=tests/integration/docs/test_debian_hosts.py
+            --ignore=tests/integration/docs/test_one_host.py
+            --ignore=tests/integration/docs/test_shop_guides.py' || '' }}
 
   supervisor-4-2:
-    name: test-supervisor-4.2
+    name: test-supervisor-4.2 (${{ matrix.shard }})
     runs-on: ubuntu-24.04
     timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ["1/2", "2/2"]
     container:
       image: python:3.11-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      - run: make test-supervisor-4.2
+      - run: make test-supervisor-4.2 SHARD=${{ matrix.shard }}
 
   package:
     name: test-package

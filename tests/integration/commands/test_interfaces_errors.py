@@ -142,6 +142,7 @@ ASKS: Final = [
 ]
 
 
+@pytest.mark.timers({"agent.serving.command_runner.MASTER_SHORT_WAIT_S": 1})
 @pytest.mark.parametrize(
     ("options", "missing"),
     [

@@ -35,6 +35,7 @@ RULES: Final = """
 """
 
 
+@pytest.mark.timers({"api.table.HEALTHY_TIME_S": 1})
 def test_instances_each_keeps_one_copy_per_host_through_changes(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=programs({"e": ("e",)})) as hosts:
         hosts.start("alpha", "beta")

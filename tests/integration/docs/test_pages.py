@@ -84,6 +84,7 @@ def test_every_code_block_has_a_tested_language() -> None:
     assert {"sh", "python", "ini"} <= kinds
 
 
+@pytest.mark.timers({"api.table.HEALTHY_TIME_S": 1})
 @pytest.mark.parametrize(("page", "line"), shell_lines())
 def test_documented_shell_command_succeeds(host: LiveHost, page: str, line: str) -> None:
     assert line.split()[0] in COMMANDS, "a block may only show commands that are run here"

@@ -11,11 +11,12 @@ from xmlrpc.client import Fault
 import pytest
 from supervisor.xmlrpc import Faults
 
+from supvisors.storage.record_file import INSTRUCTIONS, StateFile
 from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.timers({"supervision.runs.failover.STOPPING_HOST_WAIT_S": 10})
 
 RULES = """
 <root><application name="shop">
@@ -64,6 +65,18 @@ def begin_waiting_start(
 ) -> Future[str]:
     """Run `supervisorctl start`, and return its future output once it waits for another host."""
     host = hosts.by_name[name]
+
+    # The agent shows the other host's stop a moment before the master has recorded it. Only then
+    # does it instruct the plugin, at the latest together with its next response.
+    saved = StateFile(str(host.directory / "state"), INSTRUCTIONS)
+
+    def is_instructed() -> bool:
+        found = (program for each in saved.peek() for program in each.programs)
+        return any(each.namespec == namespec and each.is_stopped_elsewhere for each in found)
+
+    wait_for(is_instructed, hosts.logs)
+    hosts.status(name)
+
     line = f"the start of {namespec} waits for"
     count = host.log().count(line)
     output = pool.submit(lambda: host.run_ctl("start", namespec, timeout_s=120).stdout)
@@ -159,7 +172,7 @@ def test_standby_starts_stopped_services_in_their_home_and_a_late_start_there_re
     for name in SERVICES:
         wait_copies(hosts, name, [])
 
-    # This takes a minute, because desk does not start them in time.
+    # This takes `STOPPING_HOST_WAIT_S`, because desk does not start them in time.
     count = desk.log().count("spawned: 'once'")
     hosts.by_name["hub"].ctl("start", "shop:*", timeout_s=120)
     too_early = pids_at(hosts, "desk")

@@ -370,7 +370,10 @@ def test_a_comparison_that_began_before_a_revert_does_not_end_its_warning(tmp_pa
             os.mkfifo(fifo)
         with block_reader(fifo) as writer:
             shop.wait_warnings("update_failed", 1)
-            shop.hosts.by_name["alpha"].stop()
+
+            # `LiveHost.stop` would wait until the reader has timed out, because it never executes.
+            shop.hosts.signal_supervisord("alpha", signal.SIGTERM)
+            shop.hosts.by_name["alpha"].wait_ended()
             with pytest.raises(BrokenPipeError):  # the reader does not outlive supervisord
                 os.write(writer.fileno(), b"\n")
 
@@ -471,6 +474,7 @@ def test_an_update_completes_itself_after_its_host_has_died_in_a_stop(tmp_path: 
         assert shop.record()["summary"] == "update 1 of shop succeeded without alpha"
 
 
+@pytest.mark.timers({"supervision.runs.tracker.MASTER_WAIT_S": 3})
 def test_a_host_without_a_master_reverts_and_starts_the_previous_release(tmp_path: Path) -> None:
     with open_shop(tmp_path, "web") as shop:
         shop.write(web="v2")

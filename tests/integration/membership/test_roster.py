@@ -313,6 +313,7 @@ def go_on(admin: Administrator) -> None:
         hosts.by_name["alpha"].rpc().supvisors.restart_process("", "shop:worker_0", "1", False)
 
 
+@pytest.mark.timers({"bus.recent.RECENT_S": 3, "core.explain.diagnosis.RECENT_S": 3})
 def test_cluster_grows_to_six_hosts_and_shrinks_to_two_while_running(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -16,7 +16,10 @@ from tests.support.live.managed import wait_copies
 from tests.support.ui.browser import VIEWS, Tab, finish
 from tests.support.ui.shop import RULES, Shop
 
-pytestmark = pytest.mark.needs("chromium", "npm")
+pytestmark = [
+    pytest.mark.needs("chromium", "npm"),
+    pytest.mark.timers({"api.table.HEALTHY_TIME_S": 1}),
+]
 
 SERVICES = ("shop:db", "shop:web_9", "shop:web_10")
 

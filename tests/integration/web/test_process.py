@@ -86,6 +86,7 @@ def test_a_killed_or_frozen_server_does_not_affect_other_programs(host: Host) ->
     assert (host.pid("supvisors"), host.pid("camera")) == before
 
 
+@pytest.mark.timers({"agent.serving.http_watch.PROBE_PERIOD_S": 1})
 @pytest.mark.slow
 def test_status_reports_a_frozen_server_until_it_answers_again(fresh: Host) -> None:
     fresh.write()

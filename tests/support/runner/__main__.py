@@ -30,7 +30,7 @@ from tests.support.tree import ROOT
 
 CORES = len(os.sched_getaffinity(0))
 PYTEST_OPTIONS = {
-    "timed": f"--numprocesses {2 * CORES + 1} --dist loadfile --no-loadscope-reorder",
+    "timed": f"--numprocesses {3 * CORES} --dist loadfile --no-loadscope-reorder",
     "cpu": f"--numprocesses {CORES} --dist worksteal --timeout 1800",
 }
 #: A long target begins with the files that have the most tests, because those take longest.

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import argparse
+import gc
 import os
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support.runner import results
+from tests.support.runner.recorded import divide, recorded_durations_s
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS, is_available, is_ci
+from tests.support.runner.scale import LIVE_SCALE
 from tests.support.runner.suites import SUITES, has_only_extra_tests, suite_of
+from tests.support.timers.environment import variables_for
 from tests.support.tree import ROOT
 
 ERROR_LINES_MAX = 5
@@ -25,11 +31,25 @@ CPU_FOLDERS = [
 LOAD_FOLDERS = [ROOT / "tests" / name for name in ("integration/load", "stress/soak")]
 
 
+def _shard(text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not found or not 1 <= int(found[1]) <= int(found[2]):
+        raise argparse.ArgumentTypeError(f"{text!r} is not K/N with K from 1 to N, such as 2/3")
+    return int(found[1]), int(found[2])
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     options = parser.getgroup("supvisors")
     options.addoption("--suite", choices=SUITES, help="run only this suite")
     options.addoption("--target", choices=LONG_TARGETS, help="run only the tests of this target")
     options.addoption("--group", choices=("cpu", "timed", "load"), help="run only this group")
+    options.addoption(
+        "--shard",
+        type=_shard,
+        default=(1, 1),
+        metavar="K/N",
+        help="divide the selected files into N parts of similar duration, and run only part K",
+    )
     options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
     options.addoption(
         "--rewrite",
@@ -43,9 +63,15 @@ def pytest_configure(config: pytest.Config) -> None:
         "needs(*names): requires tools or privileges from tests/support/runner/requirements.py",
         "long(target): runs only in this make target, not in `make test-all`",
         "also_in(target): runs in this make target too, which makes the test longer",
+        "timers(values): shortens timers of the product, except in `make live-long`",
         "saturates: uses all CPU time that it gets, so a long target runs it after the timed tests",
     ):
         config.addinivalue_line("markers", marker)
+
+    # A simulation makes millions of short-lived objects, and hardly any reference cycles.
+    if config.option.group == "cpu":
+        gc.set_threshold(50_000)
+
     # With xdist, the controller receives the reports of all workers.
     if config.option.results and not hasattr(config, "workerinput"):
         config.pluginmanager.register(ResultWriter(config.option.results))
@@ -76,7 +102,20 @@ def _is_in_target(item: pytest.Item, config: pytest.Config) -> bool:
     targets = {mark.args[0] for name in ("long", "also_in") for mark in item.iter_markers(name)}
     if unknown := targets - LONG_TARGETS.keys():
         raise pytest.UsageError(f"{item.nodeid}: unknown make target {min(unknown)!r}")
+
+    # Once a week, these tests wait for the real timers.
+    if item.get_closest_marker("timers"):
+        targets.add("live-long")
     return config.option.target in (None, *targets)
+
+
+def _is_selected(item: pytest.Item, config: pytest.Config) -> bool:
+    suite = suite_of(item.path, _needs(item), is_slow=bool(item.get_closest_marker("slow")))
+    return (
+        config.option.suite in (None, suite)
+        and config.option.group in (None, _group(item))
+        and _is_in_target(item, config)
+    )
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -93,17 +132,15 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 @pytest.hookimpl(trylast=True)  # tests/conftest.py first adds the `slow` markers
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    selected: list[pytest.Item] = []
-    deselected: list[pytest.Item] = []
-    for item in items:
-        suite = suite_of(item.path, _needs(item), is_slow=bool(item.get_closest_marker("slow")))
-        is_selected = (
-            config.option.suite in (None, suite)
-            and config.option.group in (None, _group(item))
-            and _is_in_target(item, config)
-        )
-        (selected if is_selected else deselected).append(item)
-    config.hook.pytest_deselected(items=deselected)
+    selected = [item for item in items if _is_selected(item, config)]
+
+    # The tests of a file may share a cluster or depend on their order, so they stay together.
+    number, count = config.option.shard
+    files = divide((item.path for item in selected), recorded_durations_s(), count)[number - 1]
+    selected = [item for item in selected if item.path in files]
+
+    kept = set(selected)
+    config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = selected
 
 
@@ -130,6 +167,28 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if is_ci() and any(REQUIREMENTS[name].required_in_ci for name in missing):
         pytest.fail(f"cannot be skipped because CI is set; {message}", pytrace=False)
     pytest.skip(message)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _timers_of_module(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Apply the `timers` of a file's `pytestmark` before its shared cluster starts."""
+    yield from _with_timers(request)
+
+
+@pytest.fixture(autouse=True)
+def _timers_of_test(request: pytest.FixtureRequest) -> Iterator[None]:
+    yield from _with_timers(request)
+
+
+def _with_timers(request: pytest.FixtureRequest) -> Iterator[None]:
+    # The markers of the test itself come first, and override those of its file.
+    markers = reversed(list(request.node.iter_markers("timers")))
+    timers = {name: value for marker in markers for name, value in marker.args[0].items()}
+    with pytest.MonkeyPatch.context() as patch:
+        if timers and not LIVE_SCALE:
+            for name, value in variables_for(timers).items():
+                patch.setenv(name, value)
+        yield
 
 
 def _error(report: pytest.TestReport | pytest.CollectReport) -> list[str]:

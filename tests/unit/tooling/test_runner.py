@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 import shutil
@@ -12,9 +13,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 
+from tests.support.runner.recorded import divide
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS
 from tests.support.runner.suites import INTEGRATION, SMOKE, SUITES
+from tests.support.timers.environment import variables_for
 from tests.support.tree import ROOT
 
 SAMPLE = """
@@ -145,6 +149,71 @@ def test_long_target_has_its_scale_and_runs_saturating_tests_last(tmp_path: Path
     assert done.summary.startswith("2 passed\n")
 
 
+TIMERS = """
+import subprocess, sys
+import pytest
+
+pytestmark = pytest.mark.timers({"core.cluster.lease.TTL_S": 6})
+
+def hold_s():
+    script = "from supvisors.core.cluster.lease import HOLD_S; print(round(HOLD_S))"
+    return int(subprocess.check_output([sys.executable, "-c", script]))
+
+@pytest.fixture(scope="module")
+def shared_s():
+    return hold_s()
+
+@pytest.mark.timers({"core.cluster.lease.TTL_S": 3})
+def test_own(shared_s):
+    assert (hold_s(), shared_s) == EXPECTED[:2]
+
+def test_of_file():
+    assert hold_s() == EXPECTED[2]
+"""
+
+
+@pytest.mark.slow
+def test_timers_and_derived_constants_are_shorter_in_new_processes(tmp_path: Path) -> None:
+    done = run(tmp_path, f"{TIMERS}EXPECTED = 2, 4, 4")
+    assert done.summary.startswith("2 passed\n"), done.output
+
+
+@pytest.mark.slow
+def test_live_long_runs_the_tests_with_timers_with_the_real_values(tmp_path: Path) -> None:
+    source = f"{TIMERS}EXPECTED = 7, 7, 7"
+    done = run(tmp_path, source, "--target=live-long", SUPVISORS_LIVE_LONG="1")
+    assert done.summary.startswith("2 passed\n"), done.output
+
+
+def test_a_timer_that_does_not_exist_is_an_error() -> None:
+    with pytest.raises(LookupError, match=r"lease\.TLL_S"):
+        variables_for({"core.cluster.lease.TLL_S": 1})
+
+
+def test_shards_take_about_the_same_time_in_any_order_of_the_files() -> None:
+    a, b, c, d, new = map(Path, ("a", "b", "c", "d", "new"))
+    durations_s = {a: 20.0, b: 30.0, c: 100.0, d: 50.0}
+    for files in itertools.permutations([a, b, c, d, new]):
+        assert divide(files, durations_s, 2) == [{c, new}, {a, b, d}]
+
+
+@pytest.mark.slow
+def test_each_test_is_in_one_shard() -> None:
+    folder = "tests/unit/storage"
+    first, second = (collect(folder, f"--shard={number}/2") for number in (1, 2))
+    assert first
+    assert second
+    assert sorted(first + second) == sorted(collect(folder))
+
+
+def test_workflow_runs_every_shard() -> None:
+    jobs = yaml.safe_load((ROOT / ".github/workflows/tests.yml").read_text())["jobs"]
+    for name in "test-extra", "supervisor-4-2":
+        shards = jobs[name]["strategy"]["matrix"]["shard"]
+        assert shards == [f"{number}/{len(shards)}" for number in range(1, len(shards) + 1)]
+        assert "SHARD=${{ matrix.shard }}" in jobs[name]["steps"][-1]["run"]
+
+
 def collect(*arguments: str) -> list[str]:
     command = [sys.executable, "-m", "pytest", "--collect-only", "--quiet", *arguments]
     lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
@@ -181,5 +250,6 @@ def test_ci_runs_each_target_once_and_ends_with_all_results(tmp_path: Path, fail
 def test_workflow_covers_every_supported_python_version() -> None:
     classifiers = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
     workflow = (ROOT / ".github/workflows/tests.yml").read_text()
-    (versions,) = re.findall(r"^ +python: \[(.*)\]$", workflow, re.M)
-    assert re.findall(r"3\.\d+", versions) == re.findall(r":: (3\.\d+)", " ".join(classifiers))
+    lists = re.findall(r"^ +python: \[(.*)\]$", workflow, re.M)
+    supported = re.findall(r":: (3\.\d+)", " ".join(classifiers))
+    assert [re.findall(r"3\.\d+", versions) for versions in lists] == [supported] * len(SUITES)

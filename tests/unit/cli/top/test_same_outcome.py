@@ -22,7 +22,11 @@ from tests.support.live.managed import managed, programs
 from tests.support.ports import free_port
 from tests.support.web.harness import Caller
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.needs("tmux"),
+    pytest.mark.timers({"api.table.HEALTHY_TIME_S": 1}),
+]
 
 RULES: Final = """<root>
   <application name="shop">
