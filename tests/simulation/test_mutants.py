@@ -49,7 +49,7 @@ MUTANTS: Final = {
     "moves-continue-programs": Mutant(
         mutants.with_strategy(Strategy.CONTINUE, Strategy.RESTART_PROCESS),
         "cause/start",
-        ("star", 1),
+        ("nats", 1),
     ),
     "has-no-back-off": Mutant(
         mutants.with_slots(mutants.forget_restart_attempts), "cause/back-off", ("star", 7)
@@ -66,7 +66,7 @@ MUTANTS: Final = {
         "one-copy/unresolved",
         ("mesh", 7),
     ),
-    "ignores-stops": Mutant(mutants.IgnoresStops, "stop-holds/started", ("mesh", 5)),
+    "ignores-stops": Mutant(mutants.IgnoresStops, "stop-holds/started", ("mesh", 1)),
     "loses-stop-commands": Mutant(
         mutants.dropping(mutants.is_stop_command), "stop-holds/still-running", ("mesh", 2)
     ),
@@ -75,7 +75,7 @@ MUTANTS: Final = {
         mutants.with_rules(lambda rule: replace(rule, wait_exit=False)), "order/start", ("mesh", 6)
     ),
     "ignores-restarts": Mutant(
-        mutants.with_desired(restart=NO_CAUSE), "commands/restart-unfinished", ("star", 2)
+        mutants.with_desired(restart=NO_CAUSE), "commands/restart-unfinished", ("nats", 2)
     ),
     "answers-early": Mutant(mutants.AnswersEarly, "commands/false-success", ("mesh", 2)),
     "always-reports-failure": Mutant(
@@ -88,7 +88,7 @@ MUTANTS: Final = {
         mutants.with_slots(mutants.ignore_rules_start), "convergence/never-started", ("mesh", 6)
     ),
     "adds-no-replicas": Mutant(
-        mutants.with_slots(mutants.hide_replica_hosts), "convergence/never-started", ("mesh", 2)
+        mutants.with_slots(mutants.hide_replica_hosts), "convergence/never-started", ("mesh", 5)
     ),
     "responds-twice": Mutant(
         mutants.with_outputs(lambda output: [output] * (1 + mutants.is_response(output))),

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.debian.checkout import recipes_root
+from tests.support.debian.checkout import guides_root
 from tests.support.debian.hosts import debian_hosts
 from tests.support.live.harness import wait_for
 
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.needs("netns", "mmdebstrap", "debian-12"), pytest.mark
 def test_running_command_does_not_delay_a_shutdown(tmp_path: Path) -> None:
     with (
         ThreadPoolExecutor(1) as colleague,
-        debian_hosts(tmp_path, ["alpha"], root=recipes_root()) as hosts,
+        debian_hosts(tmp_path, ["alpha"], root=guides_root()) as hosts,
     ):
         host = hosts["alpha"]
         command = colleague.submit(host.attempt, "touch /run/began; sleep 600")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.debian.checkout import recipes_root
+from tests.support.debian.checkout import guides_root
 from tests.support.debian.hosts import debian_hosts
 from tests.support.debian.pages import copy_checkout, follow_guide, steps
 from tests.support.docs.shell import BIN
@@ -19,7 +19,7 @@ PAGE = guide("one-host.md")
 
 @pytest.mark.parametrize("tool", ["uv", pytest.param("pipx", marks=pytest.mark.long("live-long"))])
 def test_guide_leads_from_a_checkout_to_the_web_ui(tmp_path: Path, tool: str) -> None:
-    with debian_hosts(tmp_path, ["alpha"], root=recipes_root()) as hosts:
+    with debian_hosts(tmp_path, ["alpha"], root=guides_root()) as hosts:
         host = hosts["alpha"]
         host.run(STOP_SERVICES)
         system_pid = host.wait_for("supervisorctl pid")

@@ -25,6 +25,12 @@ chmod +x /usr/bin/supvisors
 """
 
 
+def guides_root() -> Path:
+    """Return a Debian root with Supervisor, nginx and the programs of the example shop."""
+    packages = ["gunicorn", "nginx", "python3-redis", "redis-server", "supervisor"]
+    return debian_root("guides", packages)
+
+
 def recipes_root() -> Path:
     """Return a Debian root with Supervisor and the packages that docs/recipes.md installs."""
     page = (ROOT / "docs/recipes.md").read_text()

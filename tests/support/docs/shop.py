@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.support.debian.checkout import form_cluster, recipes_root
+from tests.support.debian.checkout import form_cluster, guides_root
 from tests.support.debian.hosts import Host, debian_hosts
 from tests.support.debian.pages import sections
 from tests.support.live.netns import NETWORK
@@ -16,8 +16,8 @@ from tests.support.tree import ROOT
 SHOP_URL = f"http://{NETWORK}.50:8000/"
 #: Every update would otherwise wait 10 s for each host. `make drill-deploy` uses that default.
 UPDATE = "supvisors cluster update --yes --healthy-time 1"
-#: The hosts also have the packages of docs/recipes.md, whose services would use time and ports.
-STOP_SERVICES = "systemctl disable --now postgresql redis-server tomcat10"
+#: Debian starts its own Redis, on the port that the shop needs.
+STOP_SERVICES = "systemctl disable --now redis-server"
 
 
 def guide(name: str) -> dict[str, str]:
@@ -30,7 +30,7 @@ def guide(name: str) -> dict[str, str]:
 def shop_hosts(directory: Path) -> Iterator[Mapping[str, Host]]:
     """Yield a cluster of alpha, beta and gamma. The next update starts the shop on alpha."""
     conf = (ROOT / "examples/shop.conf").read_text().replace("192.0.2", NETWORK)
-    with debian_hosts(directory, ("alpha", "beta", "gamma"), root=recipes_root()) as hosts:
+    with debian_hosts(directory, ("alpha", "beta", "gamma"), root=guides_root()) as hosts:
         for host in hosts.values():
             host.run(STOP_SERVICES)
         form_cluster(hosts)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
 
+from tests.support.cli import harness
 from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.nats_setup import nats_options, servers
@@ -19,15 +19,7 @@ DIRECTORS: Final = ("alpha", "beta", "gamma")
 
 def run(hosts: LiveCluster, name: str, *arguments: object) -> subprocess.CompletedProcess[str]:
     """Run the command line on a host."""
-    command = [sys.executable, "-m", "supvisors.cli", *map(str, arguments)]
-    return subprocess.run(
-        [*command, "-c", str(hosts.by_name[name].conf)],
-        capture_output=True,
-        stdin=subprocess.DEVNULL,
-        text=True,
-        timeout=60,
-        check=False,
-    )
+    return harness.run(*map(str, arguments), "-c", hosts.by_name[name].conf)
 
 
 def wait_digest(hosts: LiveCluster, digest: str, *names: str) -> None:
