@@ -54,6 +54,7 @@ def expect(client: Host, curl: str, *expected: str) -> None:
     wait_for(lambda: responses() == set(expected), lambda: f"{expected}, not {responses()}")
 
 
+@pytest.mark.long("live-long")
 def test_guide_deploys_and_rolls_back_code_and_definitions(hosts: Mapping[str, Host]) -> None:
     alpha, _, gamma = hosts.values()
 

@@ -26,7 +26,11 @@ from tests.support.debian.pages import run_page, sections
 from tests.support.live.harness import alive, wait_for
 from tests.support.tree import ROOT
 
-pytestmark = [pytest.mark.needs("netns", "mmdebstrap", "debian-12"), pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.needs("netns", "mmdebstrap", "debian-12"),
+    pytest.mark.timeout(1800),
+    pytest.mark.long("live-long"),
+]
 
 T = TypeVar("T")
 Hosts = Mapping[str, Host]

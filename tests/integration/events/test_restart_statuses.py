@@ -121,7 +121,9 @@ def restart_agents(hosts: LiveCluster, names: Sequence[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    "topology", ["", "cluster = star\ndirectors = alpha"], ids=["mesh", "star"]
+    "topology",
+    ["", pytest.param("cluster = star\ndirectors = alpha", marks=pytest.mark.long("live-long"))],
+    ids=["mesh", "star"],
 )
 def test_clients_receive_only_true_statuses_while_agents_restart(
     tmp_path: Path, topology: str

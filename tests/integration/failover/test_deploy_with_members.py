@@ -34,7 +34,9 @@ def deploy(hosts: LiveCluster, text: str, healthy_time_s: int, status: int) -> s
     return done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("topology", ["star", "nats"])
+@pytest.mark.parametrize(
+    "topology", [pytest.param("star", marks=pytest.mark.long("live-long")), "nats"]
+)
 def test_a_good_release_is_kept_and_a_bad_one_is_reverted(topology: str, tmp_path: Path) -> None:
     with ExitStack() as stack:
         options = "cluster = star\ndirectors = alpha"

@@ -46,7 +46,13 @@ def _wait_master(hosts: LiveCluster, names: list[str]) -> str:
 
 
 @pytest.mark.parametrize(
-    ("topology", "signals_all"), [("mesh", False), ("mesh", True), ("star", True), ("nats", True)]
+    ("topology", "signals_all"),
+    [
+        ("mesh", False),
+        ("mesh", True),
+        pytest.param("star", True, marks=pytest.mark.long("live-long")),
+        ("nats", True),
+    ],
 )
 def test_master_hands_over_and_reports_until_its_programs_have_stopped(
     tmp_path: Path, topology: str, signals_all: bool

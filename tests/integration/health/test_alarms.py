@@ -118,7 +118,9 @@ def test_dead_application_fires_the_alert_and_the_hook_but_a_stopped_one_does_no
 
 
 @pytest.mark.parametrize(
-    "topology", ["", "cluster = star\ndirectors = director"], ids=["mesh", "star"]
+    "topology",
+    ["", pytest.param("cluster = star\ndirectors = director", marks=pytest.mark.long("live-long"))],
+    ids=["mesh", "star"],
 )
 def test_plain_subscribers_receive_only_failures_and_recoveries(
     tmp_path: Path, topology: str

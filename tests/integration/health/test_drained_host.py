@@ -58,7 +58,11 @@ def test_drained_host_that_dies_degrades_the_cluster(tmp_path: Path) -> None:
         assert "host:far" in [each["subject"] for each in status["warning_details"]]
 
 
-@pytest.mark.parametrize("drained", ["alpha", "delta"], ids=["director", "member"])
+@pytest.mark.parametrize(
+    "drained",
+    [pytest.param("alpha", marks=pytest.mark.long("live-long")), "delta"],
+    ids=["director", "member"],
+)
 def test_no_host_of_a_star_warns_about_a_drained_host_that_shuts_down(
     tmp_path: Path, drained: str
 ) -> None:

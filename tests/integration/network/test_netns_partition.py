@@ -96,9 +96,8 @@ def _unfence(hosts: NetCluster, side: Sequence[str], others: Sequence[str]) -> N
         assert hosts.by_name[side[0]].rpc().supvisors.unfence(other) is True
 
 
-@pytest.mark.parametrize(
-    "order", ["few first", pytest.param("many first", marks=pytest.mark.long("live-long"))]
-)
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("order", ["few first", "many first"])
 def test_a_fenced_partition_heals_when_it_is_unfenced(
     tmp_path: Path, keys: Path, order: str
 ) -> None:

@@ -125,7 +125,11 @@ def test_replacement_waits_for_a_child_that_has_left_the_process_group(
         scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
 
 
-@pytest.mark.parametrize("names", [("alpha",), ("alpha", "beta", "gamma")], ids=len)
+@pytest.mark.parametrize(
+    "names",
+    [pytest.param(("alpha",), marks=pytest.mark.long("live-long")), ("alpha", "beta", "gamma")],
+    ids=len,
+)
 def test_slow_stop_may_outlast_the_permit_while_the_master_shuts_down(
     scenario: Scenario, names: tuple[str, ...]
 ) -> None:

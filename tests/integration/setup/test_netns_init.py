@@ -139,6 +139,7 @@ def example_on(name: str) -> dict[str, list[str]]:
     return {namespec: [name] for namespec in EXAMPLE}
 
 
+@pytest.mark.long("live-long")
 def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hosts) -> None:
     hosts.form_cluster()
     hosts.wait_running({**example_on("alpha"), "mine:mine": list(NAMES)}, *NAMES)
@@ -190,6 +191,7 @@ def test_join_names_a_host_that_connects_later_than_the_inviting_one(hosts: Host
     assert phrase("is down", "core/explain/diagnosis.py") not in done.stderr
 
 
+@pytest.mark.timers({"cli.commands.joining.OTHER_HOSTS_TIMEOUT_S": 2})
 def test_join_succeeds_with_a_notice_about_a_host_that_does_not_connect(hosts: Hosts) -> None:
     done = join_gamma_without_link_to_beta(hosts, meanwhile=lambda: None)
 

@@ -207,6 +207,7 @@ def test_host_of_a_pair_that_has_lost_its_roster_leads_only_after_a_recovery(
         wait_together(hosts, "alpha")
 
 
+@pytest.mark.long("live-long")
 def test_first_director_of_a_star_rejoins_after_losing_the_promotions(tmp_path: Path) -> None:
     with joined(tmp_path, "beta", "gamma", options="cluster = star\ndirectors = alpha") as hosts:
         run_db_on(hosts, "gamma")
@@ -222,7 +223,9 @@ def test_first_director_of_a_star_rejoins_after_losing_the_promotions(tmp_path: 
         assert spawns(hosts) == ["gamma"]
 
 
-@pytest.mark.parametrize("patterns", [["roster.json"], ALL_BUT_KEYS])
+@pytest.mark.parametrize(
+    "patterns", [pytest.param(["roster.json"], marks=pytest.mark.long("live-long")), ALL_BUT_KEYS]
+)
 def test_only_director_in_nats_mode_finds_its_members_after_losing_the_roster(
     tmp_path: Path, patterns: Sequence[str]
 ) -> None:

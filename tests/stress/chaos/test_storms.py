@@ -50,6 +50,7 @@ def running(testbed: Testbed) -> list[Run]:
     ]
 
 
+@pytest.mark.long("live-long")
 def test_a_failover_and_a_storm_with_a_hostile_member_violate_no_property(runner: Runner) -> None:
     testbed = runner.testbed
     assert runner.prepare().failures == []
