@@ -267,23 +267,23 @@ class Database(JournalReader):
             raise
 
 
-def set_aside(directory: str, *, keeps_earlier: bool = False) -> str:
+def set_aside(directory: str, *, is_damaged: bool = True) -> str:
     """Rename a database that cannot be read, and return its new path.
 
     Args:
-        keeps_earlier: whether the databases that were set aside before are kept. Otherwise they
-            are deleted, so that a failing disk does not fill up with them.
+        is_damaged: earlier damaged copies are deleted, so that a failing disk does not fill up with
+            them. Otherwise the database has another format, and is kept for its own version.
 
     Raises:
         OSError: the files cannot be renamed.
     """
-    path = os.path.join(directory, NAME)
-    if not keeps_earlier:
-        for name in os.listdir(directory):
-            if name.startswith(f"{NAME}.damaged-"):
-                os.unlink(os.path.join(directory, name))
+    prefix = f"{NAME}.damaged-" if is_damaged else f"{NAME}.other-format-"
+    for name in os.listdir(directory):
+        if is_damaged and name.startswith(prefix):
+            os.unlink(os.path.join(directory, name))
 
-    aside = f"{path}.damaged-{time.time_ns() // 1_000_000}"
+    path = os.path.join(directory, NAME)
+    aside = os.path.join(directory, f"{prefix}{time.time_ns() // 1_000_000}")
     for suffix in ("-wal", "-shm", ""):
         with contextlib.suppress(FileNotFoundError):
             os.replace(path + suffix, aside + suffix)

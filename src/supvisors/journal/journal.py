@@ -330,10 +330,11 @@ class Journal:
         return spool, history, safe
 
     def _set_aside(self, error: CorruptJournalError) -> None:
-        # After an upgrade and a downgrade, an earlier copy has the events from before both.
-        aside = set_aside(self.directory, keeps_earlier=isinstance(error, JournalFormatError))
+        is_damaged = not isinstance(error, JournalFormatError)
+        aside = set_aside(self.directory, is_damaged=is_damaged)
+        problem = "is damaged" if is_damaged else "is from another version of Supvisors"
         facts = [("why", error), ("moved_to", aside)]
-        self._log.write("warn", "the event journal is damaged; starting a new one", facts)
+        self._log.write("warn", f"the event journal {problem}; starting a new one", facts)
 
     def _recover(self, spool: Spool) -> None:
         """Load the uncommitted events of a killed agent, and find the last sequence number."""

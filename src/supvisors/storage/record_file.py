@@ -41,7 +41,7 @@ Record = TypeVar(
     AlarmStatus,
 )
 
-#: The version of the file format. Once it is published, changes may only add fields.
+#: The version of the file format. A new field needs no new version, because readers ignore it.
 VERSION: Final = 1
 #: A longer file is damaged: it has about 1 kB for each record of desired state.
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -197,7 +197,10 @@ class StateFile(Generic[Record]):
 
     def _decoded(self, data: bytes) -> tuple[Record, ...]:
         content = msgspec.json.decode(data, type=dict[str, msgspec.Raw])
-        msgspec.json.decode(content["v"], type=int)
+        version = msgspec.json.decode(content["v"], type=int)
+        if version != VERSION:
+            raise msgspec.ValidationError(f"its format is {version}, not {VERSION}")
+
         many: Any = tuple[self._kind.record, ...]  # type: ignore[name-defined]
         records: tuple[Record, ...] = msgspec.json.decode(content[self._kind.name], type=many)
         return records

@@ -225,6 +225,7 @@ def test_damaged_hook_state_file_resets_the_cursor_to_report_an_event_gap(
 ) -> None:
     (tmp_path / "hooks.json").write_text(text)
     assert str(HookStore(str(tmp_path), Log()).state.after) == "lost-0~lost-0"
+    assert (tmp_path / "hooks.json.damaged").read_text() == text
 
 
 def test_health_is_notified_for_each_host_when_its_state_changes() -> None:

@@ -77,8 +77,11 @@ def test_journals_of_other_versions_are_reported_and_all_kept(directory: Path) -
         harness.close()
         assert any("unsupported format" in line for line in harness.log.lines)
 
+    (directory / "events.db").write_bytes(b"rubbish" * 1000)
+    JournalHarness(directory.parent).close()
+
     counts = []
-    for path in sorted(directory.glob("events.db.damaged-*[0-9]")):
+    for path in sorted(directory.glob("events.db.other-format-*[0-9]")):
         with closing(sqlite3.connect(path)) as file:
             counts += file.execute("SELECT count(*) FROM event").fetchone()
     assert counts == [3, 0]

@@ -79,7 +79,7 @@ def test_the_file_is_plain_json(tmp_path: Path) -> None:
 
 def test_unknown_fields_from_a_later_version_are_ignored(tmp_path: Path) -> None:
     (tmp_path / "fences.json").write_text(
-        '{"v": 2, "colour": 1, "fences": '
+        '{"v": 1, "colour": 1, "fences": '
         '[{"address": "b", "generation": 3, "fenced": true, "x": 0}]}'
     )
     assert StateFile(str(tmp_path), KIND).load() == (Fence("b", 3, True),)
@@ -116,8 +116,11 @@ def test_damaged_file_is_renamed_and_reported(content: bytes, tmp_path: Path) ->
     assert state.load() == FENCES
 
 
-def test_a_second_unreadable_file_does_not_replace_the_first(tmp_path: Path) -> None:
-    others = {"fences.json.damaged": b'{"v": 0}', "fences.json.damaged.2": b'{"v": 9}'}
+def test_files_of_other_versions_are_reported_and_all_kept(tmp_path: Path) -> None:
+    others = {
+        "fences.json.damaged": b'{"v": 0, "fences": []}',
+        "fences.json.damaged.2": b'{"v": 9, "fences": []}',
+    }
 
     for name, content in others.items():
         (tmp_path / "fences.json").write_bytes(content)

@@ -8,6 +8,7 @@ shown.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import threading
 from typing import Final
@@ -15,7 +16,7 @@ from typing import Final
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.daemon.atomic_file import make_directory, write_file
+from supvisors.daemon.atomic_file import make_directory, set_aside, write_file
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, unwritable
 from supvisors.files.reading import read_whole
@@ -94,10 +95,11 @@ class HookStore:
             state = msgspec.json.decode(data, type=HookState)
             state.after = parse_id(str(state.after)) if state.after is not None else None
         except (OSError, ValueError, RecursionError, HttpError) as error:
+            facts: list[tuple[str, object]] = [("file", self._path), ("reason", error)]
+            with contextlib.suppress(OSError):  # the next save reports a disk that fails
+                facts.append(("renamed_to", set_aside(self._path)))
             self._log.write(
-                "error",
-                "cannot read the saved hook state; queued messages are lost",
-                [("file", self._path), ("reason", error)],
+                "error", "cannot read the saved hook state; queued messages are lost", facts
             )
             return HookState(StreamId("lost", 0, "lost", 0))  # an unknown ID causes a gap
         return state
