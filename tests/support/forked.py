@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from multiprocessing import forkserver
 from multiprocessing.connection import wait
 from pathlib import Path
 
@@ -30,6 +31,11 @@ _FORK_SERVER.set_forkserver_preload(
 )
 # `Process.start` polls all other children, and a status that two threads read at once is lost.
 _LOCK = threading.Lock()
+
+
+def start_fork_server() -> None:
+    """Start the server now, so that it does not inherit a later, temporary environment."""
+    forkserver.ensure_running()
 
 
 def run_forked(

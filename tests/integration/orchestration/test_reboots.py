@@ -7,7 +7,6 @@ import pytest
 from tests.integration.orchestration.scenario import Program, Scenario
 
 
-@pytest.mark.long("live-long")
 def test_job_is_not_repeated_after_reboot(scenario: Scenario) -> None:
     scenario.start(
         Program("pay:salaries", "gamma", kind="job", failure_strategy="CONTINUE"),

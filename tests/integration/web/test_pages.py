@@ -65,8 +65,6 @@ def test_every_code_block_is_tested_and_every_name_is_documented() -> None:
         "prometheus.md": {"sh", "yaml"},
         "hooks.md": {"sh", "ini"},
     }
-    for name in ("reader.py", "reader.mjs"):  # see test_readers.py
-        assert f"(../examples/http/{name})" in TEXTS["http-api.md"]
     names = {
         "hooks.md": [f"${name}" for name in HOOK_VARIABLES],
         "prometheus.md": [f"supvisors_{name}" for name in METRICS],

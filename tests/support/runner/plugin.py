@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.forked import start_fork_server
 from tests.support.runner import results
 from tests.support.runner.recorded import divide, recorded_durations_s
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS, is_available, is_ci
@@ -186,6 +187,7 @@ def _with_timers(request: pytest.FixtureRequest) -> Iterator[None]:
     timers = {name: value for marker in markers for name, value in marker.args[0].items()}
     with pytest.MonkeyPatch.context() as patch:
         if timers and not LIVE_SCALE:
+            start_fork_server()  # it would keep these timers for all later tests
             for name, value in variables_for(timers).items():
                 patch.setenv(name, value)
         yield

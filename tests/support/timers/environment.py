@@ -25,7 +25,7 @@ def variables_for(timers: Mapping[str, float]) -> dict[str, str]:
     full_names = {f"supvisors.{name}": value for name, value in timers.items()}
     for module in map(module_of, full_names):
         source = PACKAGE.parent / f"{module.replace('.', '/')}.py"
-        with_timers(source.read_bytes(), module, full_names)
+        with_timers(source.read_bytes(), module, full_names)  # only to check the names
 
     path = filter(None, [str(Path(__file__).parent), os.environ.get("PYTHONPATH")])
     return {VARIABLE: json.dumps(full_names), "PYTHONPATH": os.pathsep.join(path)}

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType
 
-#: Holds a JSON object with the new value of each constant, such as `supvisors.core.core.TICK_S`.
+#: Holds a JSON object with the new values, by full names such as `supvisors.bus.recent.RECENT_S`.
 VARIABLE = "SUPVISORS_TEST_TIMERS"
 
 

@@ -185,6 +185,19 @@ def test_live_long_runs_the_tests_with_timers_with_the_real_values(tmp_path: Pat
     assert done.summary.startswith("2 passed\n"), done.output
 
 
+@pytest.mark.slow
+def test_timers_do_not_reach_later_tests_through_the_fork_server(tmp_path: Path) -> None:
+    source = (
+        "import pytest\n"
+        "from tests.support.cli.harness import run\n"
+        "@pytest.mark.timers({'api.table.HEALTHY_TIME_S': 77})\n"
+        "def test_first():\n    run('version')\n"
+        "def test_later():\n    assert '77' not in run('restart', '--help').stdout\n"
+    )
+    done = run(tmp_path, source)
+    assert done.summary.startswith("2 passed\n"), done.output
+
+
 def test_a_timer_that_does_not_exist_is_an_error() -> None:
     with pytest.raises(LookupError, match=r"lease\.TLL_S"):
         variables_for({"core.cluster.lease.TLL_S": 1})
