@@ -17,7 +17,7 @@ from tests.support.sim.runs import (
     summary,
 )
 from tests.support.sim.trace import Trace
-from tests.support.sim.workload import FIRST_DEPLOYMENT_SEED
+from tests.support.sim.workload import FIRST_MOVE_AFTER_SEED
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -28,7 +28,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--world", choices=ALL_WORLDS, help="default: all; mesh with --seed")
     parser.add_argument("--pauses", action="store_true", help="run the paused worlds instead")
     parser.add_argument("--seeds", type=int, default=100, help="number of seeds for each world")
-    parser.add_argument("--first", type=int, default=FIRST_DEPLOYMENT_SEED, help="the first seed")
+    parser.add_argument("--first", type=int, default=FIRST_MOVE_AFTER_SEED, help="the first seed")
     parser.add_argument("--jobs", type=int, help="parallel processes; default: one per processor")
     parser.add_argument("--record", action="store_true", help="rewrite the expected failures")
     parser.add_argument("--seed", type=int, help="run only this seed, and print its history")

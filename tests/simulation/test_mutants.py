@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
-from supvisors.core.reconciler import move_history, moves, placement
+from supvisors.core.reconciler import move_after, moves, placement
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.supervision.runs import health, tracker
@@ -274,6 +274,16 @@ SCRIPTED_MUTANTS: Final = {
         "availability/down",
         SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
     ),
+    "ignores-move-after": (
+        mutants.with_rules(lambda rule: replace(rule, move_after=0)),
+        "no-harm/moved-early",
+        SCENARIOS["service-waits-before-it-leaves-a-sick-host"],
+    ),
+    "waits-for-ever": (
+        mutants.with_rules(lambda rule: replace(rule, move_after=None)),
+        "availability/down",
+        SCENARIOS["service-waits-before-it-leaves-a-sick-host"],
+    ),
     "keeps-a-replaced-copy": (
         mutants.with_policy(conciliation=ConciliationStrategy.USER),
         "availability/several-copies",
@@ -347,7 +357,7 @@ PATCHES: Final = {
     "distrusts-a-standby-for-too-long": (
         "no-harm/interrupted",
         SCENARIOS["side-program-fails-a-while-after-a-failover"],
-        (move_history, "PROVEN_AFTER_S", 500),
+        (move_after, "PROVEN_AFTER_S", 500),
     ),
     "never-gives-up-a-sick-host": (
         "availability/down",
@@ -371,9 +381,9 @@ MOVED_DURING_PAUSE: Final = "pause/moved"
 
 
 def test_core_that_holds_no_paused_program_fails_a_seed(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert run_seed("paused-mesh", 3003).failures == {}
+    assert run_seed("paused-mesh", 3016).failures == {}
     monkeypatch.setattr(placement, "held_host", lambda _application, _slot: "")
-    assert MOVED_DURING_PAUSE in run_seed("paused-mesh", 3003).failures
+    assert MOVED_DURING_PAUSE in run_seed("paused-mesh", 3016).failures
 
 
 def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:

@@ -50,6 +50,12 @@ def test_seed_that_once_found_a_bug_has_no_failure(world: str, seed: int) -> Non
     assert not outcome.failures, outcome
 
 
+@pytest.mark.parametrize(("world", "seed"), [("star", 920039), ("mesh", 920055), ("nats", 920077)])
+def test_random_simulation_with_waits_before_a_move_has_no_failure(world: str, seed: int) -> None:
+    outcome = run_seed(world, seed)
+    assert not outcome.failures, outcome
+
+
 @pytest.mark.parametrize("seed", [3001, 3002])
 @pytest.mark.parametrize("world", PAUSED_WORLDS)
 def test_random_simulation_with_pauses_has_no_failure(world: str, seed: int) -> None:

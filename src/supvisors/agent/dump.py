@@ -65,6 +65,9 @@ def _lines(table: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _entry(key: str, value: Any) -> str:
+    # TOML has no null. Any other None is a default value, and has been omitted.
+    if key == "move_after" and value is None:
+        value = "never"
     return f"{key if re.fullmatch('[A-Za-z0-9_-]+', key) else _toml(key)} = {_toml(value)}"
 
 

@@ -428,7 +428,7 @@ class IncidentBody(TypedDict):
     entries: list[str]
 
 
-#: The `restart_limit` of a rule that has none. XML-RPC has no null value.
+#: The `restart_limit` of a rule that has none, and `move_after = never`. XML-RPC has no null value.
 NO_LIMIT: Final = -1
 
 
@@ -445,7 +445,8 @@ class _RuleBody(TypedDict):
 class ApplicationRuleBody(_RuleBody):
     """The rules of an application. The keys are the element names of the rules file.
 
-    `restart_limit` is -1 if there is no limit. `failover` is empty if it is not set.
+    `restart_limit` is -1 if there is no limit. `failover` is empty if it is not set. `move_after`
+    is in seconds, and -1 for `never`.
     """
 
     starting_strategy: str
@@ -453,6 +454,7 @@ class ApplicationRuleBody(_RuleBody):
     addresses: list[str]
     operational_status: str
     failover: str
+    move_after: int
 
 
 class ProcessRuleBody(_RuleBody):

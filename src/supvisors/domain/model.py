@@ -433,6 +433,8 @@ class Failover(StrEnum):
 
 #: The default time that a program with a readiness or liveness check has for its start.
 START_ALLOWANCE_S: Final = 60
+#: The default of `move_after` under `failover`.
+MOVE_AFTER_S: Final = 300
 #: Exceeds every value in a stop order. Unlike infinity, it is valid in JSON.
 _ORDER_MAX: Final = 2**62
 
@@ -490,6 +492,8 @@ class ApplicationRule:
         addresses: the hosts on which a colocated application may run.
         requires: the entries that the parser has added to the rule of each of its processes.
         failover: the parser has applied its defaults to this rule and to those of the processes.
+        move_after: for how many seconds a program must keep failing on a host before it leaves it;
+            None for never.
     """
 
     start_sequence: int = 0
@@ -504,6 +508,7 @@ class ApplicationRule:
     requires: tuple[str, ...] = ()
     restart_limit: int | None = None
     failover: Failover | None = None
+    move_after: int | None = 0
 
     @property
     def stop_rank(self) -> int:
@@ -554,6 +559,7 @@ class ProcessRule:
         overrides_autostart: under `failover`, it has an explicit `start_sequence` or
             `required`, or another program requires it.
         start_mode: what `for_sections` has applied, if that has removed its start sequence.
+        move_after: that of its application.
     """
 
     required: bool = False
@@ -581,6 +587,7 @@ class ProcessRule:
     timezone: str = "UTC"
     overrides_autostart: bool = False
     start_mode: StartMode = StartMode.AUTOMATIC
+    move_after: int | None = 0
 
     def for_sections(self, infos: Iterable[ProcessInfo]) -> ProcessRule:
         """Return the rule without its automatic start, if the sections of all hosts exclude that.

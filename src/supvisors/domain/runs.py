@@ -203,23 +203,6 @@ class Defect(StrEnum):
     TIMEOUT = "timeout"
 
 
-class Disturbance(StrEnum):
-    """The action of an operator that explains why a program fails, so that its host is not blamed.
-
-    The program is retried in place, and its failure does not move its application.
-    """
-
-    NONE = ""
-    #: It was restarted, or stopped and started. A reload and `supervisorctl update` count too.
-    RESTART = "restart"
-    #: It has received a signal, or another program of its group has.
-    SIGNAL = "signal"
-    #: Another program of its group was stopped or restarted.
-    STOP = "stop"
-    #: Its `cluster update` is unfinished. The master derives this from `UpdateStage`.
-    UPDATE = "update"
-
-
 class HealthState(IntEnum):
     """The result of the health checks of one process on one host."""
 
@@ -245,8 +228,10 @@ class CheckOutcome(StrEnum):
     PASSED = "passed"
     #: The process is no longer ready, because it has sent `RELOADING=1` or `STOPPING=1`.
     WITHDRAWN = "withdrawn"
-    #: The liveness check or the memory limit has failed.
+    #: The liveness check has failed, or the memory limit of a process that has never worked.
     FAILED = "failed"
+    #: The memory limit of a process that has worked. It is restarted, but has not failed.
+    OVER_LIMIT = "over_limit"
     #: The liveness check and the memory limit are satisfied again.
     RECOVERED = "recovered"
 
@@ -269,7 +254,7 @@ COMMAND_TIMEOUT_S: Final = 5
 SELF_FENCE_MAX_S: Final = 3600
 #: The master waits for this multiple of `self_fence`, because clocks drift and a kill takes time.
 FENCE_MARGIN: Final = 4 / 3
-#: A service leaves a host after this many consecutive failures there.
+#: A service may leave a host after this many consecutive failures there; see `move_after`.
 HOST_FAILURES_MAX: Final = 3
 #: A failure does not count as consecutive if the program had worked for this long.
 STABLE_S: Final = 600.0
@@ -313,9 +298,10 @@ class Run:
         failures: the consecutive crashes and health restarts of a service on this host. The count
             begins with that of the start command. For other programs it stops at 1.
         was_unhealthy: the host has ended the run because its process was UNHEALTHY.
-        disturbance: the operator's action that preceded the end of its last process, or of one
-            before that. It is revised only when a process ends, so it says nothing about a process
-            that works.
+        is_failing: a process has crashed, or has been LATE or UNHEALTHY, and none has been ready
+            since. An expected exit is no failure, and neither is the memory limit of a process that
+            had worked. It keeps its value when the run ends.
+        is_memory_restart: its current process replaces one that has exceeded its memory limit.
     """
 
     incarnation: str
@@ -338,7 +324,8 @@ class Run:
     failures: int = 0
     was_unhealthy: bool = False
     silent_ms: int = 0
-    disturbance: Disturbance = Disturbance.NONE
+    is_failing: bool = False
+    is_memory_restart: bool = False
     fence_change: int = 0
 
     @property
@@ -399,7 +386,7 @@ class RunCommand:
     Commands may therefore be late, lost or repeated.
 
     Attributes:
-        failures, disturbance: the initial values of these fields of `Run`.
+        failures: the initial value of this field of `Run`.
         fence_change: numbers the `self_fence` commands for the run, from 1.
     """
 
@@ -409,7 +396,6 @@ class RunCommand:
     round: int = 0
     self_fence_s: int = 0
     failures: int = 0
-    disturbance: Disturbance = Disturbance.NONE
     fence_change: int = 0
 
 

@@ -15,8 +15,8 @@ from supvisors.domain.runs import ProgramKind, StartMode
 
 #: The elements of an application in `rules/table.py`, and `floating_address`.
 GROUP_OPTIONS: Final = frozenset(
-    "addresses distributed distribution failover floating_address identifiers operational_status "
-    "requires restart_limit running_failure_strategy self_fence start_sequence "
+    "addresses distributed distribution failover floating_address identifiers move_after "
+    "operational_status requires restart_limit running_failure_strategy self_fence start_sequence "
     "starting_failure_strategy starting_strategy stop_sequence".split()
 )
 #: The elements of a program in `rules/table.py` and `rules/checks.py`.

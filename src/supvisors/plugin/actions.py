@@ -24,7 +24,6 @@ from supvisors.domain.runs import (
     COMMAND_TIMEOUT_S,
     CauseCode,
     CheckOutcome,
-    Disturbance,
     RunCommand,
 )
 from supvisors.plugin.config.config_hook import (
@@ -158,9 +157,7 @@ class SupervisorActions:
         command = None if run is None else command_from_json(run)
         cause = cause_from_json(cause)
         hooks = self._target(namespec, command)
-        was_active = self._tracker.stop_by_command(
-            hooks.namespec, command, is_by_operator=cause.code is CauseCode.OPERATOR
-        )
+        was_active = self._tracker.stop_by_command(hooks.namespec, command)
 
         # The process has crashed during a stall, and the agent only prevents its `autorestart`.
         # Supervisor reports the exit as it would have without the stall.
@@ -186,7 +183,6 @@ class SupervisorActions:
         if not (pid := hooks.process.pid):
             raise RPCError(Faults.NOT_RUNNING, namespec)
 
-        self._tracker.record_operator_action(hooks.namespec, Disturbance.SIGNAL)
         try:
             os.kill(pid, signal.Signals[argument])
         except OSError as error:

@@ -11,7 +11,7 @@ from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.self_fence import AUTO
-from supvisors.rules.table import size_text
+from supvisors.rules.table import NEVER, size_text
 
 _Declared = ManagedApplication | Program
 
@@ -81,6 +81,8 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
         elements["self_fence"] = "auto"
     if rule.restart_limit is None:
         elements["restart_limit"] = "none"
+    if rule.move_after is None:
+        elements["move_after"] = NEVER
     if isinstance(rule, ProcessRule):
         for derived in ("single", "has_failover", "infers_required", "has_no_dependents"):
             del elements[derived]

@@ -12,6 +12,7 @@ from typing import Any
 
 from supvisors.domain.model import (
     ALL_ADDRESSES,
+    MOVE_AFTER_S,
     ApplicationRule,
     Distribution,
     Failover,
@@ -24,6 +25,7 @@ from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Prog
 from supvisors.rules.dependencies import check_dependencies
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
+from supvisors.rules.table import NEVER
 
 #: The fields that a program inherits from its application unless it sets them.
 _INHERITED = (
@@ -40,6 +42,7 @@ _NOT_FOR_JOBS = frozenset(
 _HIGHLY_AVAILABLE = {
     "start_sequence": 1,
     "running_failure_strategy": RunningFailureStrategy.RESTART_PROCESS,
+    "move_after": MOVE_AFTER_S,
 }
 _FAILOVER_DEFAULTS: Mapping[Failover | None, Mapping[str, object]] = {
     None: {},
@@ -68,6 +71,7 @@ def _application(
     }
     inherited["requires"] = declaration.values.get("requires", ())
     rule = _application_rule(declaration, diagnostics)
+    inherited["move_after"] = rule.move_after
     imposed: dict[str, Any] = {}
     if rule.failover:
         inherited = _HIGHLY_AVAILABLE | inherited
@@ -183,7 +187,10 @@ def _warn_about_limit(owner: Declaration | Program, subject: str, diagnostics: D
 
 def _application_rule(declaration: Declaration, diagnostics: Diagnostics) -> ApplicationRule:
     defaults = _FAILOVER_DEFAULTS[declaration.values.get("failover")]
-    rule = ApplicationRule(**{**defaults, **declaration.values})
+    fields = {**defaults, **declaration.values}
+    if fields.get("move_after") == NEVER:
+        fields["move_after"] = None
+    rule = ApplicationRule(**fields)
     if rule.is_colocated or rule.failover or "addresses" not in declaration.values:
         return rule
     diagnostics.add_warning(

@@ -92,18 +92,21 @@ def _describe(
             )
         return f"{name} does not move, because its failure strategy restarts no program."
 
-    if rule.is_colocated:
-        text = _describe_colocated(name, programs)
-    elif any(program.single for program in restarted):
-        text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
-    else:
+    if not any(program.single for program in restarted):
         return f"{name} has a copy on each allowed host, which is restarted in place."
+
+    if rule.move_after is None:
+        text = f"{name} moves if its host fails or is drained, but never for a failing program."
+    elif rule.is_colocated:
+        text = _describe_colocated(name, programs)
+    else:
+        text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
 
     # A server with `autorestart = false` is a one-shot program too, which may be a surprise.
     if one_shots:
         text += f" An expected exit of {_listed(one_shots, 'or')} counts as a completion."
 
-    if not any(program.liveness for program in programs.values()):
+    if rule.move_after is not None and not any(each.liveness for each in programs.values()):
         text += " Hint: give its main program a liveness check, so that a hang moves it too."
     return text
 

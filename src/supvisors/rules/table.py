@@ -32,6 +32,9 @@ BYTES_MAX: Final = 1024 * 1024
 SEQUENCE_MAX: Final = 9999
 PERCENT_MAX: Final = 100
 RESTART_LIMIT_MAX: Final = 1000
+MOVE_AFTER_MAX_S: Final = 86_400
+#: The value of `move_after` that is None in a rule.
+NEVER: Final = "never"
 #: The units of `memory_limit`, which are those of Supervisor's own sizes.
 _UNIT_BYTES: Final = {"GB": 1024**3, "MB": 1024**2}
 
@@ -173,6 +176,12 @@ _SELF_FENCE = OptionKind(
     f"auto or {_SECONDS.allowed}",
     "auto",
 )
+_WAIT = integer(0, MOVE_AFTER_MAX_S, 60)
+_MOVE_AFTER = OptionKind(
+    lambda text: NEVER if text == NEVER else _WAIT.read(text),
+    f"never or a whole number of seconds from 0 to {MOVE_AFTER_MAX_S}",
+    _WAIT.example,
+)
 #: The other spellings of a boolean, which classic Supvisors accepts.
 BOOLEAN_DIGITS: Final = {"1": "true", "0": "false"}
 _BOOLEAN = _one_of({"true": True, "false": False}, "true", BOOLEAN_DIGITS)
@@ -225,6 +234,7 @@ APPLICATION_ELEMENTS: Final = (
     ElementRow("operational_status", _FORMULA),
     ElementRow("requires", _REQUIRES),
     ElementRow("failover", _FAILOVER),
+    ElementRow("move_after", _MOVE_AFTER),
 )
 #: The children of `<program>` and of `<model>`, apart from those in `checks.CHECK_ELEMENTS`.
 PROGRAM_ELEMENTS: Final = (

@@ -9,7 +9,6 @@ from supvisors.domain.patterns import compile_pattern
 from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     CauseCode,
-    Disturbance,
     ExecutionId,
     GroupRule,
     HealthState,
@@ -59,8 +58,7 @@ def run_from_json(content: Any) -> Run:
     if phase in CONCLUDED_PHASES or not content.get("incarnation"):
         raise ValueError("a run has an invalid phase or no incarnation")
     health = HealthState(content.get("health", 0))
-    disturbance = Disturbance(content.get("disturbance", ""))
-    return _build(Run, content, origin=origin, phase=phase, health=health, disturbance=disturbance)
+    return _build(Run, content, origin=origin, phase=phase, health=health)
 
 
 def cause_from_json(content: Any) -> ProcessCause:
@@ -72,8 +70,7 @@ def cause_from_json(content: Any) -> ProcessCause:
 
 def command_from_json(content: Any) -> RunCommand:
     """Parse the run ID that accompanies a start or stop command; raise ValueError if invalid."""
-    disturbance = Disturbance(_object(content).get("disturbance", ""))
-    return _build(RunCommand, content, disturbance=disturbance)
+    return _build(RunCommand, _object(content))
 
 
 def execution_from_json(content: Any) -> ExecutionId:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from xmlrpc.client import Fault
 
@@ -12,9 +14,11 @@ import pytest
 from supervisor.xmlrpc import Faults
 
 from supvisors.storage.record_file import INSTRUCTIONS, StateFile
+from tests.support.cli.harness import run
 from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies
+from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.timers({"supervision.runs.failover.STOPPING_HOST_WAIT_S": 10})
 
@@ -31,6 +35,8 @@ PROGRAMS = programs({"shop": ("api", "db", "ip", "once")}, {"once": "echo done"}
 QUICK_EXIT = "shop:once: ERROR (abnormal termination)"
 #: A director, a console, and a member that may not send commands.
 NAMES = ("hub", "desk", "edge")
+MOVE_AFTER_S = 12
+COUNTDOWN = re.compile(r"failing on alpha for \d+ s\. In about \d+ s, shop tries beta")
 
 
 @pytest.fixture(scope="module")
@@ -235,30 +241,56 @@ def test_service_with_endless_retries_leaves_a_host_on_which_it_cannot_start(
         assert hosts.by_name["alpha"].log().count("spawned: 'db'") == 4
 
 
-@pytest.mark.parametrize("tool", ["supervisorctl", "supvisors"])
-def test_service_that_a_signal_breaks_stays_until_an_operator_moves_it(
-    tmp_path: Path, tool: str
-) -> None:
-    rules = """<root><application name="shop"><failover>together</failover>
+@contextmanager
+def shop_with_broken_web(directory: Path, rule: str = "") -> Iterator[LiveCluster]:
+    """Run a shop on alpha, where its required web server would not start again."""
+    rules = f"""<root><application name="shop"><failover>together</failover>{rule}
       <program name="web"><required>true</required></program></application></root>"""
     command = "sh -c 'test ! -e %(here)s/broken && exec sleep 1000'"
     written = programs({"shop": ("db", "web")}, {"web": command}, {"web": "startsecs = 1"})
-    with managed(tmp_path, rules, written=written, names=("alpha", "beta")) as hosts:
+    with managed(directory, rules, written=written, names=("alpha", "beta")) as hosts:
         hosts.start()
         for name in ("shop:db", "shop:web"):
             wait_copies(hosts, name, ["alpha"])
+        (hosts.by_name["alpha"].directory / "broken").touch()
+        yield hosts
+
+
+def test_failing_service_stays_by_default_and_an_operator_can_move_it(tmp_path: Path) -> None:
+    with shop_with_broken_web(tmp_path) as hosts:
         alpha = hosts.by_name["alpha"]
-        cluster = alpha.rpc().supvisors
         db_pid = pid_of(hosts, "shop:db", "alpha")
 
-        (alpha.directory / "broken").touch()
-        if tool == "supervisorctl":
-            alpha.ctl("signal", "HUP", "shop:web")
-        else:
-            cluster.signal_programs("shop:web", "HUP")
+        alpha.ctl("signal", "HUP", "shop:web")
         wait_for(lambda: alpha.log().count("spawned: 'web'") > 3, hosts.logs)
         assert pid_of(hosts, "shop:db", "alpha") == db_pid
 
-        cluster.move_process("shop:*", "beta")
+        alpha.rpc().supvisors.move_process("shop:*", "beta")
+        for name in ("shop:db", "shop:web"):
+            wait_copies(hosts, name, ["beta"])
+
+
+def test_failing_service_shows_its_wait_and_moves_when_that_is_over(tmp_path: Path) -> None:
+    with shop_with_broken_web(tmp_path, f"<move_after>{MOVE_AFTER_S}</move_after>") as hosts:
+        alpha = hosts.by_name["alpha"]
+        db_pid = pid_of(hosts, "shop:db", "alpha")
+
+        def wait_for_countdown(*words: str) -> str:
+            """Wait for the hints too. During the first retry, `status` has no warning yet."""
+
+            def output() -> str:
+                text = run(*words, "-c", hosts.by_name["beta"].conf).stdout
+                return text if COUNTDOWN.search(text) and "supvisors move" in text else ""
+
+            return wait_for(output, hosts.logs, every_s=0.2)
+
+        began_s = time.monotonic()
+        alpha.ctl("signal", "HUP", "shop:web")
+        for words in (["status"], ["why", "shop"]):
+            shown = wait_for_countdown(*words)
+            assert_mentions(shown, "'supvisors move shop beta'", "'supvisors pause shop'")
+
+        wait_for(lambda: alpha.info("shop:db")["pid"] != db_pid, hosts.logs)
+        assert time.monotonic() - began_s >= MOVE_AFTER_S
         for name in ("shop:db", "shop:web"):
             wait_copies(hosts, name, ["beta"])

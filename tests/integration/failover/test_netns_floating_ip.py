@@ -33,6 +33,7 @@ ADDRESS = f"{NETWORK}.50"
 OPTIONS = "inactivity_ticks = 3\nrules_file = %(here)s/rules.xml"
 RULES = """<root><application name="shop">
 <failover>together</failover><self_fence>12</self_fence><addresses>{}</addresses>
+<move_after>0</move_after>
 </application></root>"""
 SERVER = """import socket
 server = socket.create_server(("", 8000))

@@ -14,6 +14,7 @@ from tests.support.live.managed import copies, managed, programs, wait_copies
 RULES = """
 <root><application name="shop">
   <failover>together</failover>
+  <move_after>0</move_after>
   <addresses>edge,main</addresses>
   <starting_strategy>CONFIG</starting_strategy>
 </application></root>

@@ -66,15 +66,3 @@ def test_colocated_service_must_move_only_to_a_host_that_all_rules_allow(
     history.run(DB, "alpha", 1)
     history.run(WEB, "alpha", 1, 2, Ending.START_FAILED)
     assert ("availability/down" in history.violations()) is is_owed
-
-
-@pytest.mark.parametrize(("sick_s", "is_owed"), [(110, False), (170, True)])
-def test_service_may_stay_on_a_sick_host_only_if_it_fails_directly_after_a_restart(
-    sick_s: float, is_owed: bool
-) -> None:
-    history = Builder({WEB: rule()})
-    history.command(Action.RESTART, 100, WEB)
-    history.run(WEB, "alpha", 1, 101.5, Ending.STOPPED_BY_AGENT)
-    history.break_down(WEB, "alpha", start_s=sick_s)
-    history.run(WEB, "alpha", 102, sick_s + 1, Ending.CRASHED)
-    assert ("availability/down" in history.violations()) is is_owed

@@ -50,7 +50,7 @@ def step(dump: Dump) -> tuple[list[Result], Dump]:
         for application, result in zip(dump.applications, results, strict=True)
     )
     if applications == dump.applications:
-        deadlines_s = [each.status.deadline_s for result in results for each in result.outcomes]
+        deadlines_s = [each.deadline_s for result in results for each in result.outcomes]
         deadlines_s += (result.deadline_s for result in results)
         now_s = min(filter(None, deadlines_s), default=cluster.now_s)
         return results, replace(dump, cluster=replace(cluster, now_s=now_s))
@@ -114,7 +114,7 @@ def _advance(slot: Slot, run: Run) -> Run:
             run = replace(run, health=HealthState.WAITING, awaits_readiness=True)
         return run
     if run.health is HealthState.WAITING and not run.health_reason:
-        return replace(run, health=HealthState.READY, awaits_readiness=False)
+        return replace(run, health=HealthState.READY, awaits_readiness=False, is_failing=False)
     if run.phase in ACTIVE_PHASES and slot.rule.wait_exit:
         return replace(run, phase=Phase.COMPLETED, is_alive=False)
     return run
@@ -157,6 +157,12 @@ def _changes(dump: Dump, results: list[Result], statuses: dict[str, str]) -> Ite
             if statuses.get(name) != status:
                 statuses[name] = status
                 parts.append(f"is {status}")
+
+            stay = outcome.stay
+            staying = f"{stay.reason} {stay.next_host}".rstrip() if stay else ""
+            if statuses.get(f"stay of {name}", "") != staying:
+                statuses[f"stay of {name}"] = staying
+                parts += [f"stays: {staying}"] if staying else []
             if parts:
                 yield f"  {name}: {'; '.join(parts)}"
 

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.dump import write_dump
+from supvisors.core.reconciler.model import StayReason
 from tests.simulation.golden.files import PATHS, SEPARATOR, read_case
-from tests.simulation.golden.steps import UNSETTLED, describe
+from tests.simulation.golden.steps import UNSETTLED, describe, step
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.stem)
@@ -27,3 +28,11 @@ def test_reconcile_output_matches_the_golden_file(path: Path, pytestconfig: pyte
     else:
         assert input_text == case.input_text, "the input has an unknown key or a default value"
         assert actual == case.expected, case.description
+
+
+@pytest.mark.parametrize("reason", StayReason)
+def test_each_reason_to_stay_is_reached_by_the_case_with_its_name(reason: StayReason) -> None:
+    (path,) = (each for each in PATHS if each.stem == f"stay_{reason}")
+    results, _ = step(read_case(path).dump)
+    stays = [outcome.stay for result in results for outcome in result.outcomes]
+    assert reason in {stay.reason for stay in stays if stay is not None}

@@ -81,7 +81,6 @@ def _clone_tracker(tracker: RunTracker, wall_ns: Callable[[], int]) -> RunTracke
     clone.conditions = _clone(tracker.conditions)
     clone.programs = _clone(tracker.programs)
     clone.programs._programs = {each.namespec: copy.copy(each) for each in tracker.programs}
-    clone.programs.operator_actions = _clone(tracker.programs.operator_actions)
     clone.health = HealthTracker(clone.programs, clone.conditions, float)
     clone.permit = Permit(clone.programs, clone.conditions, float)
     clone.failover = FailoverPolicy(clone.incarnation, clone.programs, clone.conditions, float)

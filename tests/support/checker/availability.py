@@ -1,7 +1,8 @@
 """Checks the promise that a service comes back without an operator.
 
 If a service is wanted, a quorum exists, and the service can work on an allowed host, then exactly
-one copy works within a bounded time. This also holds while a host stays off or sick.
+one copy works within a bounded time. This also holds while a host stays off or sick. On a
+sick host, that time includes `move_after`.
 """
 
 from __future__ import annotations
@@ -16,16 +17,12 @@ from tests.support.checker.convergence import follows_unfinished_update, is_held
 from tests.support.checker.failures import RESTARTING, conciliations, may_be_given_up
 from tests.support.checker.health import HEALTH_RESTART_WINDOW_S
 from tests.support.checker.history import Ending, FaultKind, Origin
+from tests.support.checker.move_after import longest_wait_s, may_stay_for_good
 from tests.support.checker.no_harm import PEACE_S
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot
 
 _UPDATES: Final = {Ending.UPDATED, Ending.UNFINISHED_UPDATE}
-_LOCAL_ACTIONS: Final = {Ending.STOPPED_BY_SUPERVISORCTL, *_UPDATES}
-_COMMANDS: Final = (Kind.PROGRAM_COMMAND, Kind.APPLICATION_COMMAND)
-#: A failure this soon after an operator's action is retried in place, until the service has worked
-#: for as long; see "Failures that an operator caused" in docs/behaviour.md.
-DISTURBED_S: Final = 60.0
 
 
 def check_availability(cluster: HistoryView, causes: Causes, report: Report) -> None:
@@ -104,55 +101,9 @@ def _is_owed(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> b
             return False
         if stops_application(slot) and run.has_failed and slot.ready_s(run) > run.end_s:
             return False
-    if _is_retried_in_place(cluster, causes, slot, at_s):
+    if may_stay_for_good(cluster, slot, at_s):
         return False
     return not may_be_given_up(cluster, slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
-
-
-def _is_retried_in_place(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
-    """Return whether a service may stay on a sick host, because an operator is blamed."""
-    runs = [run for run in slot.runs if run.start_s <= at_s]
-    if not runs:
-        return False
-
-    # A drain or the loss of the host still moves it.
-    host = max(runs, key=lambda run: run.start_s).host
-    is_down = any(host in f.hosts and f.start_s <= at_s < f.end_s for f in cluster.history.faults)
-    is_drained = cluster.drained[host].certainly_set(at_s)
-    if host not in cluster.sick_hosts(slot, at_s) or is_down or is_drained:
-        return False
-
-    actions_s = [each for each in _disturbances_s(cluster, causes, slot) if each <= at_s]
-    if not actions_s:
-        return False
-
-    since_s = max(actions_s)
-    breakdowns_s = (b.start_s for b in cluster.history.breakdowns if since_s < b.start_s < at_s)
-    moments_s = sorted({since_s, at_s, *breakdowns_s, *_changes_s(cluster, since_s, at_s)})
-    for begin_s, end_s in pairwise(moments_s):
-        # A worker that takes minutes to stop proves nothing about the run that follows it.
-        active = (run for run in slot.alive(begin_s) if begin_s < run.stopping_s)
-        if not any(cluster.works(slot, run, begin_s) for run in active):
-            since_s = end_s
-        elif end_s - since_s > DISTURBED_S:
-            return False
-    return True
-
-
-def _disturbances_s(cluster: HistoryView, causes: Causes, slot: Slot) -> Iterator[float]:
-    """Yield the times of the operators' actions that may explain a later failure of a service."""
-    for member in cluster.members(slot.application):
-        # An operator has stopped or restarted one of the programs while this one was ready.
-        for run in member.runs:
-            is_commanded = any(each.kind in _COMMANDS for each in causes.of_stop.get(run, []))
-            was_ready = any(slot.ready_s(own) <= run.stopping_s <= own.end_s for own in slot.runs)
-            if (is_commanded or run.ending in _LOCAL_ACTIONS) and was_ready:
-                yield run.stopping_s
-
-        # It has failed while a required program was stopped.
-        if member.rule.required:
-            failures_s = (run.end_s for run in slot.runs if run.has_failed)
-            yield from filter(member.stopped.possibly_set, failures_s)
 
 
 def _awaits_slow_stop(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
@@ -224,7 +175,7 @@ def _bound_s(
     cluster: HistoryView, slot: Slot, hosts: list[str], since_s: float, at_s: float
 ) -> float:
     """Return how long the cluster may take. It can find a sick host only by trying that host."""
-    bound_s = cluster.settle_s(at_s)
+    bound_s = cluster.settle_s(at_s) + longest_wait_s(cluster, slot, at_s)
     bound_s += cluster.deadlines.sick_host_s * len(cluster.sick_hosts(slot, at_s))
     bound_s += _peace_s(cluster, slot, hosts, since_s)
     # A check that has failed on every host may be wrong, so the cluster tries only rarely.

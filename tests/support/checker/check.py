@@ -13,6 +13,7 @@ from tests.support.checker.convergence import check_convergence
 from tests.support.checker.deployments import check_deployments
 from tests.support.checker.health import check_health
 from tests.support.checker.history import History
+from tests.support.checker.move_after import check_move_after
 from tests.support.checker.no_harm import check_no_harm
 from tests.support.checker.ordering import (
     check_application_order,
@@ -49,6 +50,7 @@ def check(history: History, now_s: float) -> Report:
     check_convergence(cluster, causes, report)
     check_availability(cluster, causes, report)
     check_no_harm(cluster, causes, report)
+    check_move_after(cluster, report)
     check_deployments(cluster, report)
     check_pauses(cluster, report)
     report.violations.sort(key=lambda violation: violation.at_s)

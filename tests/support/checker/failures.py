@@ -73,12 +73,18 @@ def _arrival_s(cluster: HistoryView, slot: Slot, host: str, at_s: float) -> floa
     return min((each.start_s for each in runs if each.start_s > max(away_s)), default=at_s)
 
 
-def has_worked(cluster: HistoryView, slot: Slot, since_s: float, until_s: float) -> bool:
-    """Return whether a process that began in a period has worked for `WORKED_S` in that period."""
-    needed_s = WORKED_S + cluster.deadlines.message_s
+def proof_time_s(slot: Slot) -> float:
+    """Return for how long a process must work to show that it can work on its host."""
+    needed_s = WORKED_S
     if check := slot.rule.liveness:  # it takes this long to show that a process does not work
         needed_s += check.within_s or START_ALLOWANCE_S
         needed_s += check.failures * (check.period_s + check.timeout_s)
+    return needed_s
+
+
+def has_worked(cluster: HistoryView, slot: Slot, since_s: float, until_s: float) -> bool:
+    """Return whether a process that began in a period has worked for the proof time in it."""
+    needed_s = proof_time_s(slot) + cluster.deadlines.message_s
     for run in (run for run in slot.runs if run.start_s >= since_s):
         ready_s = slot.ready_s(run)
         ends_s = [until_s, run.stopping_s, run.end_s, *(lapse.start_s for lapse in run.lapses)]

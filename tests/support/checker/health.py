@@ -17,6 +17,7 @@ from tests.support.checker.history import (
     Run,
     application_of,
 )
+from tests.support.checker.move_after import may_be_waiting
 from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
 from tests.support.checker.slots import HistoryView, Slot, ready_s
@@ -147,12 +148,24 @@ def _check_restart_limit(
     """Check the number of health restarts of a program by one supervisord.
 
     The count of a service begins again with each start that is not a retry, and after the crash of
-    a process that its host had stopped restarting.
+    a process that its host had stopped restarting. While it waits for `move_after`, it is restarted
+    each time, and these restarts are not counted.
     """
+    if not run.health_restarts:
+        return
+
     earlier = [each for each in slot.runs if each.start_s <= run.start_s]
     fresh_s = [each.start_s for each in earlier if not causes.is_retry(each)]
     fresh_s += [each.end_s for each in earlier if each is not run and _crashed_when_left(each)]
     resets_s = [at_s for at_s in fresh_s if may_restart(cluster, slot, at_s)]
+    counted_s = [
+        restart.start_s
+        for each in slot.runs
+        if each.host == run.host
+        for restart in each.health_restarts
+        if run.start_s - HEALTH_RESTART_WINDOW_S < restart.start_s <= run.end_s
+        if not may_be_waiting(cluster, slot, each, restart.start_s)
+    ]
 
     for restart in run.health_restarts:
         at_s = restart.start_s
@@ -163,8 +176,7 @@ def _check_restart_limit(
             if fault.end_s <= at_s
         ]
         since_s = max([at_s - HEALTH_RESTART_WINDOW_S * (1 - CLOCK_DRIFT), *boots_s, *resets_s])
-        restarts = (r for each in slot.runs if each.host == run.host for r in each.health_restarts)
-        if sum(since_s < each.start_s <= at_s for each in restarts) > HEALTH_RESTARTS_MAX:
+        if sum(since_s < each_s <= at_s for each_s in counted_s) > HEALTH_RESTARTS_MAX:
             detail = f"{run} was restarted by its host beyond the limit"
             report.add(Violation(Property.HEALTH, "restart-limit", at_s, detail))
 

@@ -8,7 +8,9 @@ from typing import Final
 
 from tests.support.checker.causes import Causes
 from tests.support.checker.desired import Switch, Write
+from tests.support.checker.failures import updates_s
 from tests.support.checker.history import NEVER, Action, Command, Ending, Origin, Run
+from tests.support.checker.move_after import leaves_after_wait
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot, back_off_s
 
@@ -54,6 +56,9 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
     pauses_s: dict[str, float] = {}  # after each failure since the last attempt, by host
     for previous, run in pairwise(slot.runs):
         is_reset = _is_reset(causes, slot, previous)
+
+        # The failures of a release that has been replaced or reverted are forgotten.
+        is_reset |= any(at_s <= run.start_s for at_s in updates_s(cluster, previous))
         is_retry = previous.has_failed and causes.is_retry(run) and not is_reset
         if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
             attempts = 0
@@ -69,7 +74,8 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
         pause_s = max(pauses_s.values())
         pauses_s.clear()
         kind = ""
-        if pause_s < back_off_s(attempts) * PAUSE_TOLERANCE:
+        is_early = pause_s < back_off_s(attempts) * PAUSE_TOLERANCE
+        if is_early and not leaves_after_wait(cluster, slot, previous, run):
             kind = "back-off"
         if slot.rule.restart_limit is not None and attempts >= slot.rule.restart_limit:
             kind = "restart-limit"

@@ -22,13 +22,20 @@ def read_dump(text: str) -> Dump:
     try:
         document = msgspec.toml.decode(text)
         for application in document.get("applications", ()):
+            _restore_never(application.get("rule", {}))
             for slot in application.setdefault("slots", []):
                 _restore_names(slot)
+                _restore_never(slot.get("rule", {}))
         return msgspec.convert(document, Dump)
     except (msgspec.DecodeError, AttributeError, TypeError) as error:
         raise DumpError(
             f"the dump is invalid: {error}. Hint: read it with the version that wrote it"
         ) from error
+
+
+def _restore_never(rule: dict[str, Any]) -> None:
+    if rule.get("move_after") == "never":
+        rule["move_after"] = None
 
 
 def _restore_names(slot: dict[str, Any]) -> None:

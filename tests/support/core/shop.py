@@ -23,6 +23,10 @@ SECTIONS = {
 class Shop(ManagedCluster):
     """The application `shop` on `HOSTS`, with parsed rules. The master, alpha, runs nothing.
 
+    Args:
+        move_after: the value of that option, or None for its default. With 0, a test of what
+            happens after the wait need not sit through it.
+
     Attributes:
         busy: the processes that stay STOPPING after a stop command.
     """
@@ -35,7 +39,10 @@ class Shop(ManagedCluster):
         failover: str = "together",
         only: Mapping[str, Sequence[str]] | None = None,
         others: str = "",
+        move_after: int | str | None = 0,
     ) -> None:
+        if move_after is not None:
+            elements += f"<move_after>{move_after}</move_after>"
         shop = f'<application name="shop"><failover>{failover}</failover>{elements}</application>'
         rules = book(f"<root>{shop}{others}</root>")
         namespecs = [name if ":" in name else f"shop:{name}" for name in names.split()]

@@ -37,7 +37,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, CauseCode, ProcessCause, RunCommand
+from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, ProcessCause, RunCommand
 from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.core.fixed_rules import FixedRules
 
@@ -93,8 +93,7 @@ class Tap:
                 self.runs.permit.change(namespec, run)
             return False
         if action == "stop":
-            is_by_operator = cause.code is CauseCode.OPERATOR
-            return self.runs.stop_by_command(namespec, run, is_by_operator=is_by_operator)
+            return self.runs.stop_by_command(namespec, run)
         if run is None:
             return self.runs.start_manually(namespec) is None
         return self.runs.start_by_command(namespec, run) is None
@@ -108,7 +107,9 @@ class Tap:
         """Return the record for a new result of the health checks of a program."""
         run = self.runs.run(namespec)
         assert run is not None
-        self.runs.adopt(namespec, replace(run, health=state, health_reason=reason))
+        is_failing = state in (HealthState.LATE, HealthState.UNHEALTHY)
+        run = replace(run, health=state, health_reason=reason, is_failing=is_failing)
+        self.runs.adopt(namespec, run)
         return ReportsChanged(
             self.address, self.boot, self.next(), self.runs.programs.take_changes()
         )

@@ -57,13 +57,21 @@ def count_commands(markdown: str) -> tuple[int, int]:
 
 
 def missing_lines(shown: str, output: str) -> list[str]:
-    """Return the shown lines that the output lacks. Numbers and column widths may differ."""
+    """Return the shown lines that the output lacks.
+
+    Numbers and column widths may differ, and " ... " within a line stands for any text.
+    """
 
     def normalised(line: str) -> str:
         return " ".join(_NUMBER.sub("0", line).split())
 
     printed = {normalised(line) for line in output.splitlines()} | {"", "..."}
-    return [line for line in shown.splitlines() if normalised(line) not in printed]
+
+    def is_printed(line: str) -> bool:
+        pattern = " .+ ".join(map(re.escape, normalised(line).split(" ... ")))
+        return any(re.fullmatch(pattern, each) for each in printed)
+
+    return [line for line in shown.splitlines() if not is_printed(line)]
 
 
 def run_page(host: Host, markdown: str, *, user: str = "root", directory: str = ".") -> None:

@@ -106,7 +106,7 @@ class EventNumberCheck:
     def missing(self, absent: str) -> list[str]:
         """Return the events that are in their source's journal but were not published."""
         found: list[str] = []
-        for here, published in self._published.items():
+        for here, published in list(self._published.items()):  # `_of` may add a host
             known = published.events.keys() | published.unasked
             # The core of a member publishes only its own events, even if it was a director.
             sources = {here} if self._hosts[here].setting.is_member else set(self._hosts)

@@ -110,13 +110,11 @@ def ignore_readiness(slot: Slot) -> Slot:
     return replace(slot, reports=reports)
 
 
-def stop_unless_restarting(
-    runs: RunTracker, namespec: str, run: RunCommand | None = None, *, is_by_operator: bool = False
-) -> bool:
+def stop_unless_restarting(runs: RunTracker, namespec: str, run: RunCommand | None = None) -> bool:
     """Replace `RunTracker.stop_by_command`, and ignore a stop during a health restart."""
     if runs.health.is_restarting(namespec):
         return False
-    return _STOP_BY_COMMAND(runs, namespec, run, is_by_operator=is_by_operator)
+    return _STOP_BY_COMMAND(runs, namespec, run)
 
 
 def hide_replica_hosts(slot: Slot) -> Slot:

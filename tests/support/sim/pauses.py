@@ -18,6 +18,7 @@ from supvisors.rules import parse_rules
 from tests.support.checker.history import NEVER, Fault, FaultKind, Pause
 from tests.support.sim.faults import Plan, in_mesh, in_nats_mode, in_star
 from tests.support.sim.health import LIVENESS
+from tests.support.sim.move_after import with_move_after
 from tests.support.sim.star_world import StarWorld
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program, Workload
@@ -56,7 +57,8 @@ def paused_world(
 
     rng = Random(f"pauses of {seed}")
     kind = World if topology is Topology.MESH else StarWorld
-    world = kind(seed, trace, only, make_core, make_plan, workload=_workload(rng, topology))
+    workload = with_move_after(_workload(rng, topology), seed)
+    world = kind(seed, trace, only, make_core, make_plan, workload=workload)
     for application in world.workload.application_rules:
         _Operator(world, rng, application).plan_pause()
     return world

@@ -148,7 +148,11 @@ def describe(history: History) -> Iterator[str]:
         yield f"nodes {configuration.nodes}"
     for name, application in configuration.applications.items():
         strategy = application.starting_strategy or configuration.starting
-        yield f"{name}: sequence {application.start_sequence} {application.distribution} {strategy}"
+        wait = "never" if application.move_after is None else application.move_after
+        yield (
+            f"{name}: sequence {application.start_sequence} {application.distribution} {strategy}, "
+            f"move_after {wait}"
+        )
     for name, rule in configuration.programs.items():
         flags = (
             "required " * rule.required

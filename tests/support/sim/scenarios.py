@@ -13,6 +13,7 @@ from typing import Final
 
 from supvisors.core import Core, PeerLimits
 from supvisors.domain.model import (
+    MOVE_AFTER_S,
     ApplicationRule,
     Distribution,
     Failover,
@@ -88,9 +89,12 @@ class Scenario:
 
     def _application_rule(self, name: str) -> ApplicationRule:
         rule = ApplicationRule(self.sequences.get(name, int(name not in self.manual)))
-        rule = replace(rule, starting_strategy=self.strategies.get(name))
+        own = [each for program, each in self.rules.items() if application_of(program) == name]
+        rule = replace(
+            rule, starting_strategy=self.strategies.get(name), move_after=own[0].move_after
+        )
         if name in self.colocated:
-            if any(r.has_failover for n, r in self.rules.items() if application_of(n) == name):
+            if any(each.has_failover for each in own):
                 rule = replace(rule, failover=Failover.TOGETHER)
             return replace(rule, distribution=Distribution.SINGLE_INSTANCE)
         return rule
@@ -306,6 +310,19 @@ SCENARIOS: Final = {
     "unhealthy-service-leaves-a-sick-host": Scenario(
         rules={"shop:web": replace(_service("gamma", "beta"), liveness=LIVENESS)},
         faults=(Fault(30.0, "hangs", ("shop:web", "gamma"), NEVER),),
+    ),
+    "service-waits-before-it-leaves-a-sick-host": Scenario(
+        rules={"shop:web": replace(_service("gamma", "beta"), move_after=60)},
+        faults=(Fault(30.0, "crashes soon", ("shop:web", "gamma"), NEVER),),
+    ),
+    "restarted-application-waits-before-it-leaves-a-sick-host": Scenario(
+        rules={
+            "shop:web": replace(_SIDE, required=True, liveness=LIVENESS, move_after=MOVE_AFTER_S),
+            "shop:store": replace(_SIDE, move_after=MOVE_AFTER_S),
+        },
+        colocated=("shop",),
+        commands=((30.0, "alpha", Action.RESTART, "shop:web"),),
+        faults=(Fault(31.0, "hangs", ("shop:web", "alpha"), NEVER),),
     ),
     "replaced-copy-is-stopped-after-a-pause": Scenario(
         rules={"shop:web": _service("gamma", "beta")},

@@ -37,6 +37,8 @@ FIRST_FAILOVER_SEED: Final = 10000
 FIRST_GROUP_SEED: Final = 20000
 #: The first seed that may deploy releases; see `deployments.py`.
 FIRST_DEPLOYMENT_SEED: Final = 33000
+#: The first seed with a `move_after` other than 0; see `move_after.py`.
+FIRST_MOVE_AFTER_SEED: Final = 920_000
 #: The digest of the rules file that contains `Workload.edited_rules`.
 EDITED: Final = "edited"
 #: The programs that operators scale, by the namespec of each process.

@@ -42,6 +42,7 @@ from tests.support.sim.health import CHECK_PERIOD_S, Checks, with_health
 from tests.support.sim.host import Agent, Host, Setting
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
+from tests.support.sim.move_after import with_move_after
 from tests.support.sim.network_conditions import NetworkConditions
 from tests.support.sim.operators import Operators
 from tests.support.sim.placements import give_nodes, with_apart, with_placements
@@ -193,7 +194,7 @@ class World:
         workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
         workload = with_failover(with_placements(workload, self.plan, seed), seed)
         workload = with_apart(with_recovery(with_health(workload, seed), seed), seed)
-        return with_releases(with_group(workload, names, seed), seed)
+        return with_move_after(with_releases(with_group(workload, names, seed), seed), seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(

@@ -27,6 +27,7 @@ WEB: dict[str, Any] = {
     "addresses": ["*"],
     "operational_status": "",
     "failover": "",
+    "move_after": 0,
     "requires": [],
 }
 CRON = {**WEB, "application_name": "cron", "managed": False}
@@ -109,6 +110,7 @@ def test_show_prints_checks_dependencies_and_the_formula(
 ) -> None:
     monkeypatch.setenv("COLUMNS", "200")
     web = {**WEB, "distribution": "SINGLE_NODE", "operational_status": "'db'"}
+    web["move_after"] = -1
     db = {**DB, "readiness": {"log": "Up", "within": 9}, "memory_limit": "2GB", "requires": [":a"]}
     db["restart_limit"] = 0
     db["apart"] = "pair"
@@ -117,7 +119,7 @@ def test_show_prints_checks_dependencies_and_the_formula(
     ) as conf:
         show("web", conf=conf)
     text = " ".join(capsys.readouterr().out.split())
-    assert "web distribution SINGLE_NODE, operational_status 'db' PROCESS" in text
+    assert "web distribution SINGLE_NODE, operational_status 'db', move_after never PROCESS" in text
     assert "restart_limit 0" in text
     assert text.endswith('readiness log="Up" within=9, memory_limit 2GB, apart pair, requires :a')
 

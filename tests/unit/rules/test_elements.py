@@ -72,6 +72,9 @@ OF_AN_APPLICATION = [
     ("distributed", "false", "distribution", Distribution.SINGLE_INSTANCE),
     ("distributed", "1", "distribution", Distribution.ALL_INSTANCES),
     ("requires", "store", "requires", ("store",)),
+    ("move_after", "0", "move_after", 0),
+    ("move_after", "86400", "move_after", 86400),
+    ("move_after", "never", "move_after", None),
 ]
 
 #: Invalid values for each element.
@@ -103,6 +106,7 @@ BAD = {
     "self_fence": ["", "-1", "3601", "30s"],
     "identifiers": ["", "alpha beta"],
     "failover": ["", "true", "TOGETHER"],
+    "move_after": ["", "-1", "86401", "Never", "5min"],
     "distributed": ["", "no"],
     "distribution": ["", "single_node", "true"],
     "operational_status": [""],

@@ -94,6 +94,13 @@ def test_summary_promises_no_move_for_a_readiness_check() -> None:
     assert text.startswith("shop moves if its host fails or if web keeps failing. Hint: ")
 
 
+def test_summary_promises_no_move_for_a_failing_program_with_never() -> None:
+    rules = book(in_application(f"{TOGETHER}<move_after>never</move_after>"))
+    assert describe_moves(rules, {"shop:web": ProgramKind.SERVER}) == [
+        "shop moves if its host fails or is drained, but never for a failing program."
+    ]
+
+
 def test_explicit_distribution_overrides_together() -> None:
     rules = book(in_application(f"{TOGETHER}<distribution>SINGLE_NODE</distribution>"))
     assert rules.application("shop").distribution is Distribution.SINGLE_NODE

@@ -14,13 +14,13 @@ from tests.support.rules.harness import ADDRESSES, FILE, check
 
 words = st.sampled_from(
     "true false one each 0 1 2 -1 100 101 alpha beta gamma * # , STOP ABORT CONTINUE CONFIG "
-    "RESTART_PROCESS small disks x 2GB :web shop:web SINGLE_NODE 'web' not".split()
+    "RESTART_PROCESS small disks x 2GB :web shop:web SINGLE_NODE 'web' not never".split()
 )
 tags = st.sampled_from(
     "root application program model alias addresses instances required start_sequence "
     "stop_sequence wait_exit expected_loading loading starting_strategy reference "
     "starting_failure_strategy running_failure_strategy colour identifiers programs pattern "
-    "restart_limit apart "
+    "restart_limit apart move_after "
     "distributed distribution requires memory_limit operational_status readiness liveness".split()
 )
 attributes = st.dictionaries(

@@ -27,6 +27,16 @@ function confirmationOf(command: Command, params: Record<string, unknown>): Conf
         consequence: `${namespec} keeps running on ${address}. All other copies stop.`,
         dryRun: ["plan_on_host", { namespec, action: "keep", address }],
       };
+    case "move_process":
+      return {
+        consequence: `The programs stop, and start on ${address}. Their local data stays behind.`,
+        dryRun: ["plan_on_host", { namespec, action: "move", address }],
+      };
+    case "pause":
+      return {
+        consequence:
+          "Until you resume it, the application does not fail over, and only Supervisor's own autorestart applies.",
+      };
     case "enable":
       return { consequence: "If the rules say that the process should run, it starts." };
     case "undrain":

@@ -66,6 +66,7 @@ export function Sheet({ children }: { children: ComponentChildren }) {
 /** Formats the value of a rule element. A check is an object with its attributes. */
 function elementText(name: string, value: unknown): string {
   if (name === "restart_limit" && value === -1) return "—";
+  if (name === "move_after" && value === -1) return "never";
   const parts =
     value instanceof Object && !Array.isArray(value)
       ? Object.entries(value).map(([key, each]) => `${key}=${each}`)

@@ -312,7 +312,7 @@ class Monitor:
     async def _report(self, outcome: CheckOutcome, reason: str = "") -> None:
         execution = self.run.execution_id
         is_newly_late = outcome is CheckOutcome.LATE and self.run.health is not HealthState.LATE
-        if outcome is CheckOutcome.FAILED or is_newly_late:
+        if outcome in (CheckOutcome.FAILED, CheckOutcome.OVER_LIMIT) or is_newly_late:
             facts = [("process", self._namespec), ("why", reason)]
             self._host.log.write("warn", "a health check failed", facts)
         await self._request("check", execution=execution, outcome=outcome, reason=reason)
@@ -580,8 +580,17 @@ class Monitor:
         is_unhealthy = self.run.health is HealthState.UNHEALTHY
         is_news = outcome is (CheckOutcome.RECOVERED if is_unhealthy else CheckOutcome.FAILED)
         has_failed_test = outcome is CheckOutcome.FAILED and self._facts.is_on_test
-        if outcome is not None and (is_news or has_failed_test):
-            await self._report(outcome, reason)
+        if outcome is None or not (is_news or has_failed_test):
+            return
+
+        if outcome is CheckOutcome.FAILED and element == "memory_limit" and self._has_worked:
+            outcome = CheckOutcome.OVER_LIMIT
+        await self._report(outcome, reason)
+
+    @property
+    def _has_worked(self) -> bool:
+        """Whether the process has passed a check, or has no liveness check that it could pass."""
+        return self._has_been_live or self.run.has_passed or not self.rule.liveness
 
     async def _restart(self) -> None:
         """Request the restart of an UNHEALTHY process until the plugin performs it.
@@ -597,9 +606,10 @@ class Monitor:
                 resumed_s=self._resumed_s(),
                 has_unmet_requires=self._host.has_unmet_requires(self._namespec),
             ):
-                has_worked = self._has_been_live or self.run.has_passed or not self.rule.liveness
                 done = await self._request(
-                    "restart_unhealthy", execution=self.run.execution_id, has_worked=has_worked
+                    "restart_unhealthy",
+                    execution=self.run.execution_id,
+                    has_worked=self._has_worked,
                 )
                 delay_s = float(done.result or RETRY_S)
             await asyncio.sleep(delay_s)

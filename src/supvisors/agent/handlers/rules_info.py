@@ -58,6 +58,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> results.App
         "addresses": list(rule.addresses),
         "operational_status": rule.operational_status,
         "failover": str(rule.failover or ""),
+        "move_after": results.NO_LIMIT if rule.move_after is None else rule.move_after,
         "requires": list(rule.requires),
     }
 

@@ -175,7 +175,10 @@ class SupervisordWatch:
             return DoneFrame(0, "FAILED")
 
         # A service that fails its liveness check cannot restart here, so it has to move.
-        if action == "restart_unhealthy" or outcome is CheckOutcome.FAILED:
+        if action == "restart_unhealthy" or outcome in (
+            CheckOutcome.FAILED,
+            CheckOutcome.OVER_LIMIT,
+        ):
             if live_run and live_run.execution_id == arguments["execution"]:
                 self._end_unhealthy(name, live_run, arguments.get("reason", live_run.health_reason))
             return DoneFrame(0)

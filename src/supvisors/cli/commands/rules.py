@@ -148,7 +148,7 @@ def show_rules(console: Console, found: _Rules) -> None:
         (
             (each["application_name"], text)
             for each in found["applications"]
-            if (text := _non_default_values(each, _APPLICATION_DEFAULTS))
+            if (text := _application_values(each))
         ),
     )
     sources = ((each["application_name"], each["source"]) for each in found["applications"])
@@ -198,6 +198,15 @@ def describe_rule(rule: ProcessRuleBody) -> str:
     """Format a process rule as one line: its start and stop sequences and non-default values."""
     sequences = f"start_sequence {rule['start_sequence']}, stop_sequence {rule['stop_sequence']}"
     return ", ".join(filter(None, (sequences, _non_default_values(rule))))
+
+
+def _application_values(rule: NamedApplicationRule) -> str:
+    """Format the values of an application that have no column, and a `move_after` that is not 0."""
+    parts = [_non_default_values(rule, _APPLICATION_DEFAULTS)]
+    wait_s = rule["move_after"]
+    if wait_s or rule["failover"]:
+        parts.append(f"move_after {'never' if wait_s == NO_LIMIT else wait_s}")
+    return ", ".join(filter(None, parts))
 
 
 def _non_default_values(

@@ -244,7 +244,7 @@ class ControlLoop:
             deadline_s, key = self._deadlines[0]
             outcome = self.get(key)
             group = self._groups[application_of(key[1])]
-            if deadline_s in (group.deadline_s, outcome and outcome.status.deadline_s):
+            if deadline_s in (group.deadline_s, outcome and outcome.deadline_s):
                 return deadline_s
             heapq.heappop(self._deadlines)
         return None
@@ -578,8 +578,9 @@ class ControlLoop:
             group.outcomes[key] = outcome
             self._changed[key] = outcome
             self._programs.setdefault(namespec, {})[replica] = outcome
-            deadline_s = outcome.status.deadline_s
-            if deadline_s is not None and not (previous and previous.status == outcome.status):
+            deadline_s = outcome.deadline_s
+            known = previous and (previous.status, previous.deadline_s)
+            if deadline_s is not None and known != (outcome.status, deadline_s):
                 heapq.heappush(self._deadlines, (deadline_s, key))
         elif previous is not None:
             del group.outcomes[key], self._programs[namespec][replica]
@@ -804,6 +805,6 @@ def class_of(outcome: SlotOutcome) -> Hashable:
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
         run and (run.has_started, run.awaits_readiness, run.was_late, run.is_retry),
         run and run.cause.at_a_time and (run.cause.timestamp, run.probation_s, run.failures),
-        (slot.update, bool(rule.schedule)),
+        (slot.update, bool(rule.schedule), slot.excuse),
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.explain import remedies, texts
+from supvisors.core.explain import remedies, stays, texts
 from supvisors.core.explain.diagnosis import dead_supervisord, format_duration
 from supvisors.core.explain.progress import is_left_out, is_missing_replica
 from supvisors.core.findings import Action, Finding, ProblemCause, action
@@ -24,7 +25,6 @@ from supvisors.core.reconciler.model import (
     RETRIES,
     Cluster,
     Reason,
-    Slot,
     SlotOutcome,
     State,
 )
@@ -57,6 +57,8 @@ from supvisors.domain.runs import BY_CRASH_IN_STALL, CauseCode, Phase, ProgramKi
 NAMES_MAX: Final = 5
 #: An update may keep the only copy of a service from being ready for this long without an alarm.
 INTERRUPTION_MAX_S: Final = 10
+#: The warning about a restart for `memory_limit` lasts this long.
+MEMORY_WARNING_S: Final = 600
 
 #: The causes of a start that repairs a failure.
 _REPAIRS: Final = frozenset(
@@ -168,6 +170,7 @@ class ProcessDiagnosis:
         yield from self._unreachable()
         yield from stalled
         yield from self._splits()
+        yield from self._memory_restarts()
 
     def _recovering(self) -> Iterator[Finding]:
         """Yield a finding for each process that has not been ready since a failure or a boot."""
@@ -180,8 +183,22 @@ class ProcessDiagnosis:
                     found = _about(
                         process, ProblemCause.PROCESS_FAILED, "is down", None, reason, where
                     )
+                    found = self._with_wait(found, process)
                     impact = self._impact(process, applications.get(process.group))
                     yield found if process.is_ready else found._replace(impact=impact, is_down=True)
+
+    def _with_wait(self, found: Finding, process: Process) -> Finding:
+        """Show the wait during an attempt, because a service that hangs is mostly in one."""
+        cluster = self._views.cluster()
+        outcome = _outcome_on(found.address, self._views.outcomes(process.namespec))
+        if outcome is None or not stays.outlook(cluster, outcome):
+            return found
+
+        return found._replace(
+            warning=_keeps_failing(cluster, outcome),
+            reason=stays.with_outlook(found.reason, cluster, outcome),
+            actions=tuple(stays.actions(cluster, outcome)),
+        )
 
     def _is_recovering(self, process: Process, address: Address) -> bool:
         info = process.infos[address]
@@ -426,7 +443,7 @@ class ProcessDiagnosis:
             )
         elif retried := [each for each in outcomes if each.status.reason in RETRIES]:
             reason = self._views.status(cluster, retried[0]).text
-            warning = _keeps_failing(retried[0].slot)
+            warning = _keeps_failing(cluster, retried[0])
         elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
             why = with_details(reason, texts.status_details(outcomes[0]) if outcomes else "")
@@ -445,6 +462,7 @@ class ProcessDiagnosis:
             return None
 
         actions, obstacle = remedies.for_outage(cluster, process, outcomes, held)
+        actions += stays.actions(cluster, next(iter(outcomes), None))
         reason += f"; it cannot be started now, because {obstacle}" if obstacle else ""
         last = process.newest.name if process.newest is not None else ""
         cause = ProblemCause.PROCESS_FAILED
@@ -568,9 +586,39 @@ class ProcessDiagnosis:
                     texts.see_errors(crashed, crashes.host),
                     crashes.host,
                 )
-                reason = f"it keeps crashing ({ended})"
-                cause = ProblemCause.CRASH_LOOP
-                yield _about(process, cause, "is in a crash loop", warning, reason, crashes.host)
+
+                cluster = self._views.cluster()
+                outcome = _outcome_on(address.name, outcomes)
+                yield _about(
+                    process,
+                    ProblemCause.CRASH_LOOP,
+                    "is in a crash loop",
+                    _with_outlook(warning, cluster, outcome),
+                    stays.with_outlook(f"it keeps crashing ({ended})", cluster, outcome),
+                    crashes.host,
+                    stays.actions(cluster, outcome),
+                )
+
+    def _memory_restarts(self) -> Iterator[Finding]:
+        """Yield a warning for each process that was recently restarted for its memory limit."""
+        for process in in_order(each for each in self._processes.unsorted() if each.health):
+            for address in process.alive:
+                report = self._processes.reports.of_host(address.name).get(process.namespec)
+                if report is None or report.run is None or not report.run.is_memory_restart:
+                    continue
+                if self._running_s(process, address) >= MEMORY_WARNING_S:
+                    continue
+
+                name = process.namespec
+                warning = Notice(
+                    "memory_restart",
+                    f"{name} was restarted on {address.name}, because it had exceeded its "
+                    "memory_limit",
+                    "look for a leak in the program, or raise memory_limit",
+                    address.name,
+                    f"process:{name}",
+                )
+                yield Finding(warning)
 
     def _is_in_progress(self, outcomes: Sequence[SlotOutcome]) -> bool:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
@@ -632,7 +680,7 @@ class ProcessDiagnosis:
         retried = {host: each for host, each in by_host.items() if each.status.reason in RETRIES}
 
         for where, outcome in retried.items():
-            warning = _keeps_failing(outcome.slot)
+            warning = _keeps_failing(cluster, outcome)
             reason = self._views.status(cluster, outcome).text
             actions = remedies.for_copy(cluster, process, where, outcome)
             cause = ProblemCause.PROCESS_FAILED
@@ -901,21 +949,32 @@ def _is_repaired_after(outcome: SlotOutcome, host: str) -> bool:
     return cause.kind in _REPAIRS and host in (cause.address, run and run.address)
 
 
-def _keeps_failing(slot: Slot) -> Notice:
-    """Return a warning that is the same during and between all attempts, so that it lasts."""
+def _keeps_failing(cluster: Cluster, outcome: SlotOutcome) -> Notice:
+    """Return a warning whose ID is the same during and between all attempts, so that it lasts."""
+    slot = outcome.slot
     name = slot.namespec
     where = f" on {slot.replica}" if slot.replica else ""
     error = texts.last_error(slot)
     title = f"{name} keeps failing{where}, and the cluster keeps trying to start it{error}"
     hint = f"run 'supvisors why {name}' to see the error on each host and the next attempt"
+    return _with_outlook(Notice("keeps_failing", title, hint, slot.replica), cluster, outcome)
 
-    if move := texts.move_instead(slot):
-        title += f". It stays on its host, because {texts.DISTURBANCES[slot.disturbance]}"
-        hint = (
-            f"run 'supvisors tail {name}' and correct the cause; it then starts by itself. If its "
-            f"host is to blame, run '{move}'"
-        )
-    return Notice("keeps_failing", title, hint, slot.replica)
+
+def _with_outlook(warning: Notice, cluster: Cluster, outcome: SlotOutcome | None) -> Notice:
+    """Add whether and when a failing program leaves its host, and how to change that."""
+    return replace(
+        warning,
+        title=stays.with_outlook(warning.title, cluster, outcome),
+        hint=stays.with_choices(warning.hint, cluster, outcome),
+    )
+
+
+def _outcome_on(host: str, outcomes: Sequence[SlotOutcome]) -> SlotOutcome | None:
+    """Return the outcome whose current or last run is on a host, or None."""
+    for outcome in outcomes:
+        if outcome.slot.run is not None and outcome.slot.run.address == host:
+            return outcome
+    return None
 
 
 def _left_out(cluster: Cluster, process: Process, outcome: SlotOutcome) -> Iterator[Finding]:
@@ -1010,14 +1069,6 @@ def _failed_checks(
         if health.state is HealthState.LATE:
             fix += ", or raise 'within' in its readiness check if it needs more time"
 
-        # New code that hangs is restarted only rarely, or never if it has no liveness check.
-        if outcomes and (move := texts.move_instead(outcomes[0].slot)):
-            disturbance = texts.DISTURBANCES[outcomes[0].slot.disturbance]
-            fix += (
-                f". It stays on its host, because {disturbance}. Correct the cause and run "
-                f"'supvisors restart {name}'. If its host is to blame, run '{move}'"
-            )
-
         warning = Notice(
             "check_failed", f"{name} is {state} on {address.name}{reason}", fix, address.name
         )
@@ -1026,7 +1077,12 @@ def _failed_checks(
         why = "it did not become ready in time" if is_late else "it fails its health check"
         restart = remedies.for_failed_check(cluster, process, address.name, outcomes)
         cause = ProblemCause.UNHEALTHY
-        yield _about(process, cause, title, warning, health.reason or why, address.name, restart)
+
+        outcome = _outcome_on(address.name, outcomes)
+        warning = _with_outlook(warning, cluster, outcome)
+        why = stays.with_outlook(health.reason or why, cluster, outcome)
+        actions = [*restart, *stays.actions(cluster, outcome)]
+        yield _about(process, cause, title, warning, why, address.name, actions)
 
 
 def _has_crashed(info: ProcessInfo) -> bool:

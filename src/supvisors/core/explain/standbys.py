@@ -12,6 +12,7 @@ from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain.texts import is_allowed
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
+from supvisors.core.reconciler.homes import missing_requirements
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
 from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
@@ -184,7 +185,7 @@ def _survey(cluster: Cluster, application: Application, all_slots: Sequence[Slot
     for host, own in idle.items():
         why = _why_unavailable(cluster, host)
         if application.rule.is_colocated:
-            why = why or _why_not_all(cluster, host, own, slots)
+            why = why or _why_not_all(cluster, host, own, slots) or _why_no_home(host, all_slots)
         else:
             why = why or _why_not_any(cluster, host, own)
 
@@ -263,6 +264,12 @@ def _why_not_all(
     if cluster.host(host).loading + needed > LOADING_MAX:
         return Unready.FULL, "has too little free capacity"
     return None
+
+
+def _why_no_home(host: str, all_slots: Sequence[Slot]) -> _Why | None:
+    """Return the lack of a requirement that no host has at present, or None."""
+    missing = missing_requirements(all_slots, (host,))
+    return (Unready.LACKS_PROGRAMS, f"lacks {min(missing)}") if missing else None
 
 
 def _why_not_any(cluster: Cluster, host: str, own: Sequence[Slot]) -> _Why | None:

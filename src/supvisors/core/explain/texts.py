@@ -11,13 +11,13 @@ from itertools import groupby
 from typing import Final
 
 from supvisors.core import rejections
+from supvisors.core.explain import stays
 from supvisors.core.explain.pauses import release_hint
 from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.halts import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
-    RETRIES,
     Cluster,
     HostState,
     Reason,
@@ -42,7 +42,6 @@ from supvisors.domain.runs import (
     BY_AUTOSTART,
     BY_COMMAND,
     CauseCode,
-    Disturbance,
     Phase,
     ProcessCause,
     Run,
@@ -193,8 +192,6 @@ _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reaso
 _WITHOUT_HOST: Final = frozenset({Reason.HOST_LOST, Reason.HOST_SHUT_DOWN, Reason.NO_HOST_FITS})
 _PLACES: Final = "run 'supvisors why {name} --verbose' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact, and it is not moved {policy}"
-_MOVES_APPLICATION: Final = " (it is required, so its application tries the other hosts in turn)"
-_RETRIED_IN_PLACE: Final = " (it is not required, so its application stays where it is)"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _NOT_STARTED: Final = "it does not start on {host}{error}"
@@ -202,8 +199,8 @@ _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy
 _MEET: Final = rejections.meet_requirement("{subject}")
 _NOT_LOCAL: Final = "give the command on another host, or choose another strategy"
 _UNHEALTHY: Final = (
-    f"{_ERRORS}. If restarts do not help, it is left running, and restarted again within ten "
-    "minutes"
+    f"{_ERRORS}. If neither restarts nor other hosts help, it is left running, and restarted "
+    "again within ten minutes"
 )
 _KEEPS_TRYING: Final = (
     f"{_ERRORS}. Once it is fixed, it starts by itself. 'supvisors start {{name}}' tries at once, "
@@ -214,13 +211,6 @@ STOP_JOB: Final = (
     "to end it now, run 'supvisors stop {subject}', and then 'supvisors start {application}' to "
     "resume its schedule"
 )
-#: Why a failing program is retried in place.
-DISTURBANCES: Final = {
-    Disturbance.RESTART: "it worked until an operator restarted it",
-    Disturbance.SIGNAL: "it worked until an operator sent a signal",
-    Disturbance.STOP: "an operator had stopped another program of its group",
-    Disturbance.UPDATE: "its update is unfinished",
-}
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -474,7 +464,7 @@ def explain(cluster: Cluster, outcome: SlotOutcome, blocker: str = "") -> str:
     text = text.removesuffix(" ()") + _caveat(cluster, outcome)
     text += _health_restarts(outcome) + _rule_not_in_effect(slot) + _stall(cluster, slot)
     link = _broken_link_of(cluster, outcome)
-    return f"{text}; {link}" if link else text
+    return stays.with_outlook(f"{text}; {link}" if link else text, cluster, outcome)
 
 
 def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
@@ -495,14 +485,7 @@ def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
         return _EXCLUDED
     if reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
         return "its application is on {subject}, which does not define this program"
-
-    # An operator who sees retries wants to know whether the program will leave its host.
-    text = _texts(outcome.status)[0]
-    if reason in RETRIES and slot.disturbance:
-        return f"{text} (it stays on this host, because {DISTURBANCES[slot.disturbance]})"
-    if reason in RETRIES and slot.home:
-        return text + (_MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE)
-    return text
+    return _texts(outcome.status)[0]
 
 
 def _next_attempt(cluster: Cluster, status: Status) -> str:
@@ -676,6 +659,8 @@ def hint(
     slot = outcome.slot
     if outcome.status.reason in _WITHOUT_HOST and (release := release_hint(slot)):
         return release
+    if outcome.status.state is State.UNSCHEDULABLE and (lack := _lack_hint(cluster, slot, info_at)):
+        return lack
 
     text = _feasible_hint(cluster, outcome, _hint_template(cluster, outcome))
     if slot.replica:
@@ -688,10 +673,27 @@ def hint(
         subject=outcome.status.subject,
         host=_host(outcome),
     )
+    return stays.with_choices(text, cluster, outcome)
 
-    if outcome.status.reason in RETRIES and (move := move_instead(slot)):
-        text += f". If its host is to blame, run '{move}'"
-    return text
+
+def _lack_hint(cluster: Cluster, slot: Slot, info_at: _InfoAt) -> str:
+    """Return how to proceed if an application has no home, because the hosts lack a program."""
+    if not slot.rule.has_failover:
+        return ""
+
+    for host, names in slot.lacking.items():
+        if not names or not cluster.host(host).accepts_starts:
+            continue
+
+        # No command accepts the name of a program that no host has listed.
+        name = names[0]
+        is_known = any(info_at(name, each) for each in cluster.hosts)
+        stop = f"run 'supvisors stop {name}'" if is_known else "stop those that require it"
+        return (
+            f"start a host that has {name}, or add it on {host} and run 'supvisors cluster "
+            f"update'. To run the other programs without it, {stop}"
+        )
+    return ""
 
 
 def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
@@ -717,17 +719,6 @@ def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
     # It counts as ready, but its current process fails its liveness check.
     run = _unready_run(outcome)
     return _UNHEALTHY if run is not None and run.health is HealthState.UNHEALTHY else ""
-
-
-def move_instead(slot: Slot) -> str:
-    """Return the command that moves a program which a disturbance keeps in place, or ''."""
-    # An unfinished update has its own warning, which explains how to end it.
-    if slot.replica or slot.disturbance in (Disturbance.NONE, Disturbance.UPDATE):
-        return ""
-
-    is_colocated = slot.home is not None
-    name = slot.namespec.partition(":")[0] if is_colocated else slot.namespec
-    return f"supvisors move {name} HOST"
 
 
 def _feasible_hint(cluster: Cluster, outcome: SlotOutcome, text: str) -> str:

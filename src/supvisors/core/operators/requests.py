@@ -36,6 +36,7 @@ from supvisors.core.reconciler.model import (
     SlotOutcome,
     State,
 )
+from supvisors.core.reconciler.moves import may_recover_by_move
 from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.placement import (
     LOADING_MAX,
@@ -487,6 +488,16 @@ class Requests:
             self._check_host(process, cause.address, starts=not is_there)
             yield DesiredState(name, move=cause)
 
+        # A colocated application takes its failing database along, and whatever is down because of
+        # that. The command starts these afresh, so that the others need not await their back-off.
+        for application in sorted({application_of(name) for name in request.names}):
+            if not self._slots.application_rule(application).is_colocated:
+                continue
+            outcomes = list(self._control_loop.of_application(application))
+            services = {each.slot.namespec for each in outcomes if each.slot.rule.is_service}
+            for name in sorted((may_recover_by_move(outcomes) & services) - set(request.names)):
+                yield DesiredState(name, move=cause)
+
     def _keep(self, request: Request, cause: Cause) -> _Records:
         """Keep the copies on the request's host. Without one, spread them over their hosts."""
         cluster = self._slots.cluster(may_act=False)
@@ -867,8 +878,8 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
         is_kept = any(e.is_active and e.address == desired.move.address for e in slot.live_runs)
         return is_restarted or (is_moved and not is_kept)
 
-    # The move of a program that is being retried starts it on the named host.
-    if desired.move.timestamp == timestamp and slot.disturbance:
+    # The move of a program that is down starts it on the named host.
+    if desired.move.timestamp == timestamp:
         return True
 
     is_done = slot.rule.completes_once and run is not None and run.phase is Phase.COMPLETED

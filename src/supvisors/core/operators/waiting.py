@@ -600,7 +600,7 @@ def _is_not_restarted(wait: _Wait, outcome: SlotOutcome) -> bool:
 def _awaits_first_attempt_elsewhere(outcome: SlotOutcome, drained: str) -> bool:
     """Return whether a program that was retried in place is being tried on its next host."""
     run = outcome.slot.run
-    if run is None or not outcome.slot.disturbance:
+    if run is None or outcome.slot.replica:
         return False
     if outcome.status.reason is Reason.BACK_OFF:
         return run.address == drained

@@ -13,7 +13,7 @@ from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import Key
 from supvisors.core.reconciler.model import PENDING_MAX, Command, SlotOutcome
 from supvisors.core.shared import Shared
-from supvisors.domain.runs import CauseCode, Disturbance, ProcessCause, RunCommand
+from supvisors.domain.runs import CauseCode, ProcessCause, RunCommand
 
 #: No further command is sent while this many calls are waiting for their responses. Starts can
 #: use up only half of that, so hosts that hang in them hold up no stop.
@@ -109,7 +109,6 @@ class CommandSender:
                 run.round,
                 run.latest_self_fence_s,
                 run.failures if command.action == "start" else 0,
-                run.disturbance if command.action == "start" else Disturbance.NONE,
                 run.fence_change,
             ),
             is_void=lambda: self._command(identity) is None,

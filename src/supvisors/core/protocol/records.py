@@ -25,7 +25,7 @@ from supvisors.core.protocol.limits import (
 )
 from supvisors.domain.deployments import DeploymentState, StepState
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Defect, Disturbance, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Defect, Phase
 
 
 class CauseKind(StrEnum):
@@ -339,7 +339,7 @@ class RunRecord:
     replaced_after_ms: int = 0
     previous_address: NameOrEmpty = ""
     probation_s: Count = 0
-    disturbance: Disturbance = Disturbance.NONE
+    is_failing: bool = False
     next_self_fence_s: PermitSeconds | None = None
     fence_change: Count = 0
     is_fence_suspended: bool = False
@@ -391,6 +391,14 @@ class Assignment:
         restart_attempts: how often it was restarted after a crash or a cycle of failed starts.
         halted_at: the timestamp at which its failure stopped the application, otherwise 0.
         unhealthy_hosts: those that it has left as UNHEALTHY since `restart_attempts` was reset.
+        worked_on: the host on which it last worked, or ''. `reconciler/move_after.py` explains this
+            field and the following ones, which apply to the host of `run`.
+        failed_at: the timestamp of its first failure, or 0 if it has none that counts.
+        failing_ms: for how long it has kept failing since then.
+        working_ms: for how long it has worked since its last failure. Both durations end at the
+            last change of this record.
+        is_excused: it has failed during a pause, an update or the stop of a required program, and
+            has had no attempt since.
     """
 
     namespec: str
@@ -401,6 +409,11 @@ class Assignment:
     restart_attempts: int = 0
     halted_at: int = 0
     unhealthy_hosts: tuple[str, ...] = ()
+    worked_on: NameOrEmpty = ""
+    failed_at: Count = 0
+    failing_ms: Count = 0
+    working_ms: Count = 0
+    is_excused: bool = False
 
     @property
     def key(self) -> Key:

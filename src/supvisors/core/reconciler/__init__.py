@@ -3,6 +3,7 @@
 `model.py` defines the input and the result, and `reconcile.py` calls the steps:
 
     1, 2  observe.py           Apply the hosts' reports to the assignments.
+          move_after.py        Measure for how long each program has worked, or has kept failing.
           colocation.py        Restrict the programs of a colocated application to its home.
           status.py            Give each slot its own status.
     3     halts.py, rounds.py  Stop, restart or move the application as a whole.
@@ -53,13 +54,12 @@ Programs and runs:
     late         A host whose report is overdue by seconds. A run `was_late`, and its slot is
                  NOT_READY, if it has missed the deadline of its readiness check.
     probation    The time for which a rolling restart watches a new run before it goes on.
-    disturbance  An operator's action, such as a restart, that explains why a program fails. The
-                 program is then retried in place, until it has worked again.
     init job     A program with `wait_exit`. Later programs start only when it has completed.
     one-shot     Another program whose expected exit is a completion, and not a failure.
     restarted    A rule `is_restarted` if it has RESTART_PROCESS or RESTART_APPLICATION.
     service      A restarted program that is not an init job. After three failures in a row on one
-                 host, it tries another if it may. Ten minutes of uptime clear its failures.
+                 host, and after `move_after`, it tries another if it may. Ten minutes of uptime
+                 clear its failures.
 
 Applications:
 

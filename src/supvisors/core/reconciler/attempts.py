@@ -2,6 +2,7 @@
 
 A program that keeps failing goes through its hosts in *cycles*. Within a cycle, each host on which
 it fails joins `failed_hosts`, and the next one is tried. When none is left, the list begins again.
+While `move_after` keeps the program on its host, each cycle consists of that host alone.
 
 For a program of a colocated application, only the hosts of its home are open, so its cycle is over
 after the last of these. `moves.py` then chooses the next home by the application's `failed_homes`,
@@ -20,7 +21,8 @@ from supvisors.core.reconciler.failures import (
     is_retried,
 )
 from supvisors.core.reconciler.model import Application, Cluster, Slot
-from supvisors.core.reconciler.placement import Obstacle, host_for, obstacle
+from supvisors.core.reconciler.move_after import has_waited
+from supvisors.core.reconciler.placement import Obstacle, host_for, kept_host, obstacle
 from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_final
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import RunningFailureStrategy
@@ -99,6 +101,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     # A move for a failure has its own pauses, and the back-off would only prolong the outage. The
     # attempt in the new home is still a retry.
     has_left_home = run.round < record.round and record.cause.kind is CauseKind.HOME_FAILED
+    leaves_after_wait = has_waited(slot) and choice.host not in (None, run.address)
     is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
 
     return Attempt(
@@ -109,7 +112,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         unhealthy_hosts=assignment.unhealthy_hosts,
         is_counted=is_counted,
         is_given_up=choice.is_given_up,
-        pause_s=0.0 if has_left_home else back_off_s,
+        pause_s=0.0 if has_left_home or leaves_after_wait else back_off_s,
         is_retry=back_off_s > 0 or is_still_failing,
         failures=_failures_on(choice.host, run, assignment.unhealthy_hosts),
     )
@@ -136,7 +139,7 @@ def _choose_host(
 
     # A rolling restart must not spread a bad release, so its first failure tries no other host.
     is_given_up = cause.at_a_time > 0 and not run.is_retry
-    if not is_given_up:
+    if not is_given_up and not kept_host(cluster, slot, cause):
         host = host_for(cluster, application, slot, cause, failed_hosts)
         if host is not None:
             return _HostChoice(host, failed_hosts)
@@ -226,6 +229,11 @@ def _failures_on(host: str | None, run: RunRecord, unhealthy_hosts: tuple[str, .
     # process running, instead of restarting it three more times.
     if host in unhealthy_hosts:
         return HOST_FAILURES_MAX
+
+    # It hangs, and waits for `move_after`. Its next failure must reach the master again, because
+    # three more could outlast that time by minutes.
+    if host == run.address and run.was_unhealthy and run.failures >= HOST_FAILURES_MAX:
+        return HOST_FAILURES_MAX - 1
 
     # The master restarts it in place, so the host continues to count.
     has_exited = has_crashed(run) or run.phase is Phase.RESTART_DUE

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Cluster, Command, Reason, Slot, SlotOutcome, State
+from supvisors.core.reconciler.move_after import uptime_due_s
 from supvisors.core.reconciler.runs import fenced_s
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import ConciliationStrategy
@@ -13,7 +14,7 @@ from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 
 def with_commands(cluster: Cluster, outcome: SlotOutcome) -> SlotOutcome:
-    """Return an outcome with its commands, and with a deadline for the runs that await fencing."""
+    """Return an outcome with its commands, and with the deadlines for fencing and for uptime."""
     slot = outcome.slot
     if slot.assignment is None:
         return outcome
@@ -31,7 +32,9 @@ def with_commands(cluster: Cluster, outcome: SlotOutcome) -> SlotOutcome:
             status = replace(status, deadline_s=at_s)
 
     commands += _stops_of_excluded_copies(cluster, slot)
-    return SlotOutcome(slot, outcome.own_status, status, tuple(commands))
+    return replace(
+        outcome, status=status, commands=tuple(commands), uptime_due_s=uptime_due_s(slot)
+    )
 
 
 def _command_for(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -> Command | None:

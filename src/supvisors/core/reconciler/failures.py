@@ -12,6 +12,7 @@ from supvisors.core.protocol.records import (
     RunRecord,
 )
 from supvisors.core.reconciler.model import Application, Cluster, Reason, Slot
+from supvisors.core.reconciler.move_after import has_waited
 from supvisors.core.reconciler.runs import (
     drain_of,
     has_crashed,
@@ -114,7 +115,15 @@ def has_failed_on_host(slot: Slot, run: RunRecord) -> bool:
     """Return whether a start has failed, or a service or job has failed three times in a row."""
     if run.phase is Phase.START_FAILED:
         return True
-    return run.failures >= HOST_FAILURES_MAX and has_crashed(run) and slot.rule.is_restarted
+    if not has_crashed(run) or not slot.rule.is_restarted:
+        return False
+
+    # The host's count begins again after each third crash. Without `autorestart`, each further
+    # crash follows a back-off, so the next series would end a minute after `move_after`.
+    earlier_crashes = slot.assignment.restart_attempts if slot.assignment else 0
+    if run.is_retry and has_waited(slot) and earlier_crashes + 1 >= HOST_FAILURES_MAX:
+        return True
+    return run.failures >= HOST_FAILURES_MAX
 
 
 def is_retried(slot: Slot, cause: Cause) -> bool:

@@ -23,9 +23,15 @@ from supvisors.core.reconciler import placement
 from supvisors.core.reconciler.attempts import hosts_to_avoid
 from supvisors.core.reconciler.loaded_rules import is_of_other_release
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.reconciler.runs import is_superseded
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import ConciliationStrategy, Distribution, StartingStrategy
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    Distribution,
+    StartingStrategy,
+    application_of,
+)
 
 #: The cause of each start that is due, by namespec.
 Starts = Mapping[str, Cause]
@@ -199,7 +205,8 @@ class Homes:
                 for slot in self._slots
                 if _is_sequenced(slot) and not _is_defined(slot, hosts)
             }
-            lacking.update(dict.fromkeys(hosts, tuple(sorted(undefined - self._omitted(hosts)))))
+            names = (undefined - self._omitted(hosts)) | self._missing_requirements(hosts)
+            lacking.update(dict.fromkeys(hosts, tuple(sorted(names))))
         return [replace(slot, home=(), lacking=lacking) for slot in self._slots]
 
     def for_request(self, names: Collection[str], cause: Cause) -> list[Slot]:
@@ -227,8 +234,7 @@ class Homes:
                 continue
 
             # A standby takes over with the release that it has.
-            is_outdated = bool(hosts) and all(name in slot.outdated_hosts for name in hosts)
-            if is_outdated or is_of_other_release(slot, self._slots, hosts):
+            if _is_outdated(slot, hosts) or is_of_other_release(slot, self._slots, hosts):
                 omitted.add(slot.namespec)
         return omitted
 
@@ -243,12 +249,19 @@ class Homes:
             return False
         return not placement.is_removed(self._cluster, slot)
 
+    def _missing_requirements(self, hosts: Collection[str]) -> set[str]:
+        return missing_requirements(self._application.slots, hosts)
+
     # --- choosing a home -------------------------------------------------------------------
 
     def choose(self, starts: Starts) -> Layout:
         """Return the layout in the best place that has room for all sequenced programs, or {}."""
         needed = [slot for slot in self._slots if slot.namespec in starts or _is_sequenced(slot)]
-        places = self._allowed_places(starts)
+        places = {
+            place: hosts
+            for place, hosts in self._allowed_places(starts).items()
+            if not self._missing_requirements(hosts)
+        }
 
         # Hosts that are late are waited for only if no place qualifies without them.
         for may_be_late in (False, True):
@@ -407,6 +420,58 @@ class Homes:
             for name in {slot.reserved_on, *(run.address for run in slot.live_runs)} - {""}:
                 cluster = cluster.with_runs(name, slot.rule, -1)
         return cluster
+
+
+def missing_requirements(slots: Sequence[Slot], hosts: Collection[str]) -> set[str]:
+    """Return the programs whose lack keeps a place from being a home, under `failover`.
+
+    These are the required programs of the application that another of its programs `requires`. On a
+    standby without the database, the web server would still wait after the database's host is back.
+
+    Args:
+        slots: all programs of the application.
+    """
+    by_name = {slot.namespec: slot for slot in slots}
+
+    missing = set()
+    for slot in slots:
+        if not slot.rule.has_failover or not slot.rule.requires or not _is_defined(slot, hosts):
+            continue
+        if not _is_sequenced(slot) or slot.desired.is_unwanted:
+            continue
+
+        # A standby takes over with the release that it has.
+        if _is_outdated(slot, hosts):
+            continue
+
+        for entry in _loaded_entries(slot, hosts):
+            if ":" not in entry or application_of(entry) != application_of(slot.namespec):
+                continue
+
+            # No host has listed it yet, as when its only host is off at the first start.
+            required = by_name.get(entry)
+            if required is None:
+                missing.add(entry)
+                continue
+
+            is_wanted = required.rule.required and not required.desired.is_unwanted
+            if is_wanted and not _is_defined(required, hosts):
+                missing.add(entry)
+    return missing
+
+
+def _loaded_entries(slot: Slot, hosts: Collection[str]) -> list[str]:
+    """Return the entries of a program's `requires` that a place has in its own definition too."""
+    loaded = [slot.other_rules.get(name) for name in hosts if name in slot.candidates]
+    return [
+        entry
+        for entry in entries_of(slot.namespec, slot.rule)
+        if any(rules is None or entry in rules.requires for rules in loaded)
+    ]
+
+
+def _is_outdated(slot: Slot, hosts: Collection[str]) -> bool:
+    return bool(hosts) and all(name in slot.outdated_hosts for name in hosts)
 
 
 def _best_fitting(

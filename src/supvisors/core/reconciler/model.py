@@ -29,7 +29,6 @@ from supvisors.domain.model import (
 from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
     STABLE_S,
-    Disturbance,
     HealthState,
     LoadedRules,
     Phase,
@@ -165,6 +164,69 @@ class Cluster:
         return self.host(name).node or name
 
 
+class StayReason(StrEnum):
+    """Why a program keeps its host, although it fails there or that host is to be left.
+
+    `moves.py` returns these, and each has a golden case `stay_NAME`. A move that the status of the
+    program already explains has a `Reason` instead: NO_HOST_FITS, OTHER_DISABLED, REQUIREMENT,
+    HOST_UNREACHABLE, RUNNING_JOB or PROGRAM_STOPPING.
+    """
+
+    # An operator is at work, so failures do not count.
+    PAUSED = "paused"
+    UPDATE_UNFINISHED = "update_unfinished"
+    REQUIRED_STOPPED = "required_stopped"
+    #: One of these three has ended, and the program has not been tried since.
+    NOT_TRIED_AGAIN = "not_tried_again"
+
+    # The option `move_after`.
+    NEVER = "never"
+    WAITING = "waiting"
+
+    # The failure is no reason for a move, or not yet.
+    #: New rules or an operator's start have followed it.
+    OLD_FAILURE = "old_failure"
+    OUTSIDE_HOME = "outside_home"
+    NOT_RETRIED = "not_retried"
+    ROLLING_RESTART = "rolling_restart"
+    #: The process runs, and has only missed the deadline of its readiness check.
+    MAY_BE_SLOW = "may_be_slow"
+    FEW_FAILURES = "few_failures"
+    BACK_OFF = "back_off"
+    #: Its home is a node, and has a host that it has not tried.
+    UNTRIED_HOST_IN_HOME = "untried_host_in_home"
+    NOT_NEEDED = "not_needed"
+
+    # A move would not help, or would do harm.
+    NO_OTHER_HOST = "no_other_host"
+    BETWEEN_PASSES = "between_passes"
+    #: It runs although it is UNHEALTHY, and might end up with no process at all.
+    MIGHT_NOT_START = "might_not_start"
+    DISABLED = "disabled"
+    UNMET_REQUIREMENT = "unmet_requirement"
+    HALTED = "halted"
+    CLUSTER_ENDING = "cluster_ending"
+
+    # A drain, a `move` or a dead supervisord does not apply to it, or not yet.
+    REPLICA = "replica"
+    UNMANAGED = "unmanaged"
+    STARTED_BY_HAND = "started_by_hand"
+    NOT_RESTARTED = "not_restarted"
+    NOT_ITS_TURN = "not_its_turn"
+
+
+@immutable
+class Stay:
+    """The decision not to move a program or its application.
+
+    Attributes:
+        next_host: where it would go if it keeps failing, or '' if it would stay nevertheless.
+    """
+
+    reason: StayReason
+    next_host: str = ""
+
+
 @immutable
 class Unmet:
     """An entry of a program's `requires` that is not met.
@@ -210,6 +272,7 @@ class Slot:
         lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
         update: its stage on the host of its run, unless that host is unavailable or drained.
         outdated_hosts: those whose definition of its group is not the cluster's release.
+        excuse: why its failures do not count at present, or None. `reconcile()` sets it.
     """
 
     namespec: str
@@ -238,6 +301,7 @@ class Slot:
     update: UpdateStage = UpdateStage.NONE
     outdated_hosts: tuple[str, ...] = ()
     other_rules: Mapping[str, LoadedRules] = field(default_factory=dict)
+    excuse: StayReason | None = None
 
     @property
     def key(self) -> Key:
@@ -279,15 +343,10 @@ class Slot:
         return self.active_run is not None and self.kind is not ProgramKind.FLOATING_ADDRESS
 
     @property
-    def disturbance(self) -> Disturbance:
-        """The operator's action that explains a failure of its run, so that no host is blamed."""
-        if self.update:
-            return Disturbance.UPDATE
-
-        # Only a service is retried. Any other program needs a host on which its start succeeds.
-        if self.run is None or not self.rule.is_service:
-            return Disturbance.NONE
-        return self.run.disturbance
+    def working_since_s(self) -> float:
+        """When a program that works began to do so. Only a failure or a move interrupts that."""
+        working_ms = self.assignment.working_ms if self.assignment is not None else 0
+        return self.changed_s - working_ms / 1000
 
     @property
     def unmet_outside(self) -> list[Unmet]:
@@ -544,12 +603,22 @@ class SlotOutcome:
         slot: the input with its new assignment, which must be written if it differs.
         own_status: the status before step 4 applies the effects of the other slots. For a
             colocated application that must leave its home, it already shows that.
+        stay: why it keeps its host, if it fails there or that host is to be left.
+        uptime_due_s: when it will have worked for so long that its assignment changes, or None.
     """
 
     slot: Slot
     own_status: Status
     status: Status
     commands: tuple[Command, ...] = ()
+    stay: Stay | None = None
+    uptime_due_s: float | None = None
+
+    @property
+    def deadline_s(self) -> float | None:
+        """When the outcome changes even if nothing else does, or None."""
+        deadlines_s = (self.status.deadline_s, self.uptime_due_s)
+        return min((each for each in deadlines_s if each is not None), default=None)
 
     @property
     def is_on_probation(self) -> bool:

@@ -8,20 +8,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.core.reconciler.failures import has_failed_on_host
 from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import Application, Cluster, Slot, SlotOutcome
+from supvisors.core.reconciler.move_after import proof_time_s
 from supvisors.core.reconciler.moves import Moves, required_programs_work
 from supvisors.core.reconciler.observe import observe
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import START_ALLOWANCE_S
 from supvisors.domain.runs import STABLE_S, Phase
-
-#: A program is proven in a new home when it has worked there for this long.
-PROVEN_AFTER_S: Final = 30
 
 
 def updated_record(
@@ -123,8 +119,9 @@ def _stable_s(cluster: Cluster, application: Application, outcomes: Sequence[Slo
 
     # All required programs, and at least one service, must have worked for that long.
     healthy = [outcome.slot for outcome in outcomes if outcome.is_healthy]
-    first_service_s = min((slot.changed_s for slot in healthy if slot.is_serving), default=math.inf)
-    required_s = [slot.changed_s for slot in healthy if slot.rule.required]
+    serving_s = [slot.working_since_s for slot in healthy if slot.is_serving]
+    first_service_s = min(serving_s, default=math.inf)
+    required_s = [slot.working_since_s for slot in healthy if slot.rule.required]
     return max([first_service_s, *required_s]) + STABLE_S
 
 
@@ -136,15 +133,5 @@ def _proven_s(
     for outcome in outcomes:
         slot = outcome.slot
         if slot.namespec in proven_s and outcome.is_healthy:
-            proven_s[slot.namespec] = min(stable_s, slot.changed_s + _proof_duration_s(slot))
+            proven_s[slot.namespec] = min(stable_s, slot.working_since_s + proof_time_s(slot))
     return proven_s
-
-
-def _proof_duration_s(slot: Slot) -> int:
-    """Return for how long a program must work, which gives its liveness check the time to fail."""
-    check = slot.rule.liveness
-    if check is None:
-        return PROVEN_AFTER_S
-
-    attempts_s = check.failures * (check.period_s + check.timeout_s)
-    return PROVEN_AFTER_S + (check.within_s or START_ALLOWANCE_S) + attempts_s

@@ -10,8 +10,7 @@ One running program moves (`replacement_status`):
 
 The whole application moves, in a new round that repeats its init jobs (`Moves.next_move`):
 
-3. It is colocated, and a program that is needed or unproven has failed in the home, or the home
-   lacks a program that another one is waiting for.
+3. It is colocated, and a program that is needed or unproven keeps failing in the home.
 4. It is colocated, and one program must leave for case 1; or it is not, and all must evacuate.
 5. The loss, shutdown or reboot of a host has ended its last process.
 6. It is colocated, and would start on another host than its completed init job.
@@ -30,9 +29,10 @@ be disabled, and must have its `requires` met. Case 5 does not repeat an init jo
 completed. The drain of a colocated application waits for a scheduled job that runs on its host.
 A paused application never moves; see `pauses.py`.
 
-A failure that an operator has caused is no reason for cases 2 and 3, because it would happen on any
-host. That is one which directly follows a restart, a signal, an update or the stop of another
-program (`Slot.disturbance`), and any failure while a required program is stopped.
+Cases 2 and 3 apply only when the program has kept failing for `move_after`; see `move_after.py`.
+
+A decision against a move is a `Stay` with a named reason, which `why` shows to the operator. None
+means that nothing asks for a move.
 
 Three things change the host of a program without being moves. If it is down anyway, as after a
 crash or the loss of its host, `attempts.py` chooses where it starts. If it runs twice,
@@ -64,7 +64,7 @@ from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.apart import Occupancy
-from supvisors.core.reconciler.attempts import BACK_OFF_S, hosts_to_avoid, next_attempt, start_cause
+from supvisors.core.reconciler.attempts import BACK_OFF_S, hosts_to_avoid, next_attempt
 from supvisors.core.reconciler.failures import (
     has_failed_on_host,
     host_end_cause,
@@ -74,7 +74,9 @@ from supvisors.core.reconciler.failures import (
 from supvisors.core.reconciler.homes import Homes, Starts
 from supvisors.core.reconciler.model import (
     AWAITS_HOST,
+    FAILURES,
     IN_PROGRESS,
+    RETRIES,
     Application,
     Cluster,
     Reason,
@@ -82,28 +84,36 @@ from supvisors.core.reconciler.model import (
     SlotOutcome,
     State,
     Status,
+    Stay,
+    StayReason,
+)
+from supvisors.core.reconciler.move_after import (
+    has_recent_failure,
+    has_waited,
+    reason_to_wait,
+    works,
 )
 from supvisors.core.reconciler.placement import (
     Obstacle,
-    drawbacks_of,
     host_for,
     local_host,
     obstacle,
     place_of,
+    reason_to_retry_in_place,
 )
 from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
-    has_rebooted,
     is_final,
     is_moved_away,
-    is_stopped_by_operator,
+    is_stopped,
+    is_superseded,
     restart_cause,
     while_stopping,
 )
 from supvisors.domain.immutable import immutable, replace
 from supvisors.domain.model import ConciliationStrategy
-from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, Phase, ProgramKind
+from supvisors.domain.runs import SLOW_STOP_S, HealthState, Phase
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
@@ -128,9 +138,9 @@ def replacement_status(
     cause = restart_cause(application, slot, run) or _cause_to_leave_host(
         cluster, application, slot, run
     )
-    if cause is None:
+    if not isinstance(cause, Cause):
         cause = _cause_for_unhealthy(cluster, application, slot, run)
-        if cause is None:
+        if not isinstance(cause, Cause):
             return None
     elif not _has_next_host(cluster, application, slot, cause):
         only_host = local_host(cluster, application, slot, cause)
@@ -139,17 +149,38 @@ def replacement_status(
     return _postponed_status(cluster, slot, run, cause) or Status(State.OUTDATED, cause=cause)
 
 
+def is_further_attempt(slot: Slot) -> bool:
+    """Return whether a service is starting again after a failure, which a move need not await.
+
+    An attempt that hangs can take minutes, and the operator has asked to leave that host now.
+    """
+    run = slot.active_run
+    if run is None or run.phase is Phase.PENDING or slot.is_ready(run):
+        return False
+    return slot.rule.is_service and has_recent_failure(slot)
+
+
 def _cause_to_leave_host(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
-) -> Cause | None:
+) -> Cause | Stay | None:
     """Return the move, drain or dead supervisord for which a run must leave its host (case 1)."""
-    # A replica belongs to its host. A disabled or unmanaged program would not start again.
-    if slot.replica or slot.desired.is_disabled or not application.is_managed:
-        return None
-    if slot.desired.is_paused:
+    is_moved = is_moved_away(slot, run)
+    drain = drain_of(cluster, run, even_if_manual=True)
+    is_abandoned = cluster.host(run.address).is_abandoned
+    if not (is_moved or drain or is_abandoned):
         return None
 
-    if is_moved_away(slot, run):
+    # A replica belongs to its host. An unmanaged or disabled program would not start again.
+    if not application.is_managed:
+        return Stay(StayReason.UNMANAGED)
+    if slot.replica:
+        return Stay(StayReason.REPLICA)
+    if slot.desired.is_disabled:
+        return Stay(StayReason.DISABLED)
+    if slot.desired.is_paused:
+        return Stay(StayReason.PAUSED)
+
+    if is_moved:
         return slot.desired.move
 
     # A program that was started by hand on a drained host may stay, but not a service that has
@@ -158,13 +189,15 @@ def _cause_to_leave_host(
     is_failing_service = slot.rule.is_service and run.failures > 0
     may_take_others = slot.rule.required or not application.rule.is_colocated
     must_leave = (is_failing_service and may_take_others) or _prevents_failover(application)
-    if drain := drain_of(cluster, run, even_if_manual=must_leave):
+    if drain and (must_leave or drain_of(cluster, run)):
         return drain
+    if not is_abandoned:
+        return Stay(StayReason.STARTED_BY_HAND)
 
     # Its supervisord has died, so nothing would restart it there.
-    if cluster.host(run.address).is_abandoned and slot.rule.is_restarted:
-        return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
-    return None
+    if not slot.rule.is_restarted:
+        return Stay(StayReason.NOT_RESTARTED)
+    return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
 
 
 def _prevents_failover(application: Application) -> bool:
@@ -184,19 +217,59 @@ def _prevents_failover(application: Application) -> bool:
 
 def _cause_for_unhealthy(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
-) -> Cause | None:
+) -> Cause | Stay | None:
     """Return a cause if a service was left UNHEALTHY, and another host can now take it (case 2)."""
     assignment = slot.assignment
-    if assignment is None or not slot.is_left_unhealthy(cluster.now_s) or slot.desired.is_disabled:
+    if assignment is None or not slot.is_left_unhealthy(cluster.now_s):
         return None
+    if slot.desired.is_disabled:
+        return Stay(StayReason.DISABLED)
 
     # A standby that cannot start it must neither interrupt it repeatedly nor leave it down.
     if assignment.restart_attempts or slot.rule.restart_limit == 0:
-        return None
+        return Stay(StayReason.MIGHT_NOT_START)
+
+    if reason := reason_to_retry_in_place(cluster, slot):
+        return Stay(reason)
 
     cause = Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
     tried = (run.address, *assignment.unhealthy_hosts)
-    return cause if host_for(cluster, application, slot, cause, tried) else None
+    if host_for(cluster, application, slot, cause, tried) is None:
+        return Stay(StayReason.NO_OTHER_HOST)
+    return cause
+
+
+def _stay_of_program(
+    cluster: Cluster, application: Application, outcome: SlotOutcome, run: RunRecord
+) -> Stay | None:
+    """Return why `attempts.py` retries a program in place, if its application is not colocated."""
+    slot = outcome.slot
+    if isinstance(unhealthy := _cause_for_unhealthy(cluster, application, slot, run), Stay):
+        return unhealthy
+
+    wait = reason_to_retry_in_place(cluster, slot)
+    if wait is not None and wait is not StayReason.WAITING:
+        return Stay(wait)
+    if _only_misses_readiness(slot, run):
+        return Stay(StayReason.MAY_BE_SLOW)
+
+    # The next host is the one that it would get if it had never worked here, and had no wait.
+    free = replace(slot, assignment=slot.assignment and replace(slot.assignment, worked_on=""))
+    cause = Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
+    next_host = host_for(cluster, application, free, cause, (run.address,))
+    if next_host is None:
+        return Stay(StayReason.NO_OTHER_HOST)
+
+    if wait is not None:
+        return Stay(wait, next_host)
+    return Stay(StayReason.FEW_FAILURES, next_host) if run.is_active else None
+
+
+def _only_misses_readiness(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a process is LATE, and has no liveness check that would restart it."""
+    reported = slot.reported(run)
+    is_late = reported is not None and reported.health is HealthState.LATE
+    return is_late and slot.rule.liveness is None
 
 
 def _has_next_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> bool:
@@ -254,6 +327,15 @@ class Move:
     awaits_slow_programs: bool = False
 
 
+@immutable
+class _Plan:
+    """The move that a failure would cause, and the host that the failed program would get."""
+
+    move: Move
+    next_host: str
+    begins_pass: bool
+
+
 class Moves:
     """The decisions about the hosts of one application, given the own status of each program."""
 
@@ -275,7 +357,7 @@ class Moves:
                 program; see `rounds.py`.
             is_restarting: a round begins anyway, for example for RESTART_APPLICATION.
         """
-        if self._cluster.ending is not None:
+        if self._reason_to_stay_down():
             return None
 
         move = self._first_move(is_interrupted=is_interrupted)
@@ -288,17 +370,25 @@ class Moves:
             return replace(move, awaits_slow_programs=False)
         return None
 
+    def _reason_to_stay_down(self) -> StayReason | None:
+        if self._cluster.ending is not None:
+            return StayReason.CLUSTER_ENDING
+
+        # Only programs that still run in a home can be evacuated.
+        is_colocated = self._application.rule.is_colocated
+        if self._is_halted() and not (is_colocated and self._homes.occupied()):
+            return StayReason.HALTED
+        return None
+
+    def _is_halted(self) -> bool:
+        return any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
+
     def _first_move(self, *, is_interrupted: bool) -> Move | None:
         """Return the move for the first case that applies. They are tested by their precedence."""
         is_colocated = self._application.rule.is_colocated
-        is_halted = any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
-
-        # A halted application stays down. Only programs that still run in a home can be evacuated.
-        if is_halted and not (is_colocated and self._homes.occupied()):
-            return None
 
         # Case 3, or the stop of the slow programs that precedes it or an evacuation.
-        if is_colocated and not is_halted and (move := self._move_of_colocated()):
+        if is_colocated and not self._is_halted() and (move := self._move_of_colocated()):
             return move
 
         # Case 5: the loss of a host has ended its last process.
@@ -306,8 +396,8 @@ class Moves:
             return Move(cause, self._record)
 
         # Case 4: its host was drained, its supervisord has died, or an operator has moved it.
-        if cause := self._cause_to_move_all():
-            return Move(cause, self._record)
+        if isinstance(leaving := self._cause_to_move_all(), Cause):
+            return Move(leaving, self._record)
 
         # Case 6: it would start on another host than its completed init job.
         if cause := self._job_left_behind():
@@ -316,7 +406,7 @@ class Moves:
 
     def _move_of_colocated(self) -> Move | None:
         """Return those moves of a colocated application that begin with its slow programs."""
-        if any(map(_ties_to_home, self._slots)):
+        if self._tie_to_home():
             return None
 
         # A move that was decided earlier goes ahead once the slow programs have ended.
@@ -325,30 +415,83 @@ class Moves:
 
         # Case 3: a program keeps failing.
         for outcome, run in current_runs(self._application, self._outcomes):
-            if self._has_failed_in_home(outcome, run) and (move := self._move_for(outcome, run)):
-                return move
-
-        # Case 3: the only host that defines the database has returned, and the web server has been
-        # waiting for it on a standby.
-        for slot in filter(self._is_missing_in_home, self._slots):
-            home = self._record.home
-            cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=home)
-            move = Move(cause, self._record, awaits_slow_programs=bool(self._slow_programs(cause)))
-            if self._has_next_home(move, is_needed=True) and self._ends_wait_for(slot, cause):
-                return move
+            slot = outcome.slot
+            is_down = outcome.own_status.state in FAILURES
+            if is_down or has_recent_failure(slot) or slot.is_left_unhealthy(self._cluster.now_s):
+                decision = self._decide_after_failure(outcome, run)
+                if isinstance(decision, Move):
+                    return decision
 
         # Case 4: during a drain, the server keeps serving while a worker finishes its job.
-        cause = self._cause_to_move_all()
-        if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
-            return Move(cause, self._record, awaits_slow_programs=True)
+        leaving = self._cause_to_move_all()
+        if not isinstance(leaving, Cause) or leaving.kind not in EVACUATIONS:
+            return None
+        if self._slow_programs(leaving):
+            return Move(leaving, self._record, awaits_slow_programs=True)
         return None
+
+    def _tie_to_home(self) -> StayReason | None:
+        """Return what forbids case 3, and the early stop of the slow programs, or None."""
+        slots = self._slots
+        if any(slot.desired.is_paused for slot in slots):
+            return StayReason.PAUSED
+
+        # An operator has stopped the database, so the host is not to blame if the server fails.
+        if any(slot.rule.required and is_stopped(slot) for slot in slots):
+            return StayReason.REQUIRED_STOPPED
+
+        # A program runs, but could not start in the next home.
+        if any(slot.live_runs and slot.desired.is_disabled for slot in slots):
+            return StayReason.DISABLED
+        if any(slot.live_runs and slot.unmet_outside for slot in slots):
+            return StayReason.UNMET_REQUIREMENT
+        return None
+
+    # --- the reasons to stay ---------------------------------------------------------------
+
+    def staying_outcomes(self) -> list[SlotOutcome]:
+        """Return new outcomes, with their `stay`, for the programs that are refused a move."""
+        changed = []
+        for outcome in self._outcomes:
+            run = outcome.slot.run
+            if run is None or is_superseded(self._application, outcome.slot, run):
+                continue
+            if stay := self._stay_despite_cause(outcome) or self._stay_after_failure(outcome, run):
+                changed.append(replace(outcome, stay=stay))
+        return changed
+
+    def _stay_despite_cause(self, outcome: SlotOutcome) -> Stay | None:
+        """Return why a drain, a `move` or a dead supervisord does not move a running program."""
+        run = outcome.slot.active_run
+        if run is None:
+            return None
+
+        if outcome.status.reason is Reason.APPLICATION_MOVES:
+            decision = self._cause_to_move_all()
+        else:
+            decision = _cause_to_leave_host(self._cluster, self._application, outcome.slot, run)
+        return decision if isinstance(decision, Stay) else None
+
+    def _stay_after_failure(self, outcome: SlotOutcome, run: RunRecord) -> Stay | None:
+        """Return why a program that has failed keeps its host, or None if it is leaving."""
+        if not has_recent_failure(outcome.slot) or self._record.leaving:
+            return None
+        if reason := self._reason_to_stay_down():
+            return Stay(reason)
+
+        decision: Move | Stay | None
+        if self._application.rule.is_colocated:
+            decision = self._decide_after_failure(outcome, run)
+        else:
+            decision = _stay_of_program(self._cluster, self._application, outcome, run)
+        return decision if isinstance(decision, Stay) else None
 
     # --- slow programs ---------------------------------------------------------------------
 
     def delayed_cause(self) -> Cause | None:
         """Return why the slow programs are stopping, or None if that move is cancelled."""
         cause = self._record.leaving
-        if cause is None or any(map(_ties_to_home, self._slots)):
+        if cause is None or self._tie_to_home():
             return None
 
         # A move for a failure goes ahead, even if a retry has succeeded in the meantime.
@@ -407,115 +550,86 @@ class Moves:
 
     # --- case 3: a program keeps failing ---------------------------------------------------
 
-    def _has_failed_in_home(self, outcome: SlotOutcome, run: RunRecord) -> bool:
-        """Return whether a program has failed in a way for which the home may be to blame."""
-        slot = outcome.slot
-        status = outcome.own_status
+    def _decide_after_failure(self, failed: SlotOutcome, run: RunRecord) -> Move | Stay:
+        """Return the move for a program that has failed, or why it is retried in the home.
 
-        # New rules or an operator's start have followed the failure.
+        The lasting reasons come first, so that a `Stay` with a next host is a true forecast.
+        """
+        if reason := self._tie_to_home() or self._reason_to_ignore(failed, run):
+            return Stay(reason)
+
+        wait = reason_to_retry_in_place(self._cluster, failed.slot)
+        if wait is not None and wait is not StayReason.WAITING:
+            return Stay(wait)
+
+        plan = self._plan_for(failed.slot, run)
+        if isinstance(plan, Stay):
+            return plan
+
+        # The mailer has been broken for days, but the web server has only just begun to fail.
+        is_own_move = failed.slot.rule.required or failed.slot.namespec in self._record.unproven
+        if not is_own_move and any(map(_is_waiting, self._outcomes)):
+            wait = StayReason.WAITING
+
+        if reason := wait or self._reason_to_retry(failed, run, begins_pass=plan.begins_pass):
+            return Stay(reason, plan.next_host)
+        return plan.move
+
+    def _reason_to_ignore(self, failed: SlotOutcome, run: RunRecord) -> StayReason | None:
+        """Return why the last failure of a program says nothing about the home, or None."""
+        slot = failed.slot
+        cause = failed.own_status.cause
         if self._cluster.predates_rules(run) or run.generation < slot.desired.generation:
-            return False
-
-        # The run was elsewhere, or the master does not try this program again.
-        if run.address not in (slot.home or ()) or not is_retried(slot, status.cause):
-            return False
+            return StayReason.OLD_FAILURE
+        if run.address not in (slot.home or ()):
+            return StayReason.OUTSIDE_HOME
+        if not is_retried(slot, cause):
+            return StayReason.NOT_RETRIED
 
         # A rolling restart keeps the home. Only the retries after its failure may leave it.
-        if status.cause.at_a_time and not run.is_retry:
-            return False
+        if cause.at_a_time and not run.is_retry:
+            return StayReason.ROLLING_RESTART
+
+        # A database may need long for its recovery. Only a new home must be ready in time.
+        if _only_misses_readiness(slot, run) and slot.namespec not in self._record.unproven:
+            return StayReason.MAY_BE_SLOW
+        return None
+
+    def _reason_to_retry(
+        self, failed: SlotOutcome, run: RunRecord, *, begins_pass: bool
+    ) -> StayReason | None:
+        """Return why a program that need not wait gets another attempt in the home, or None."""
+        slot = failed.slot
+        status = failed.own_status
 
         # It is down, and its supervisord hangs, so it cannot start there.
         if status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
-            return True
+            return None
 
-        # An operator has restarted the web server with bad code, so the healthy database stays.
-        if slot.disturbance and not has_rebooted(self._cluster, run):
-            return False
-
-        # It could not start, or has failed three times in a row. A home that is a node has further
-        # hosts, and has failed only when the program's cycle through them is over.
-        cannot_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
-        if (cannot_start or _has_no_back_off_to_await(status)) and has_failed_on_host(slot, run):
-            return not next_attempt(self._cluster, self._application, slot).continues_cycle
-
-        # It has missed its readiness deadline directly after a move.
+        # It has missed its readiness deadline directly after a move. It may only be slow, so it
+        # tries each home once.
         if status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
-            return True
+            return StayReason.MAY_BE_SLOW if begins_pass else None
 
-        # It has stayed UNHEALTHY for lack of a standby, and one has become available.
-        return slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_standby(slot)
+        # It has stayed UNHEALTHY for lack of a standby, and one may have become available.
+        if slot.is_left_unhealthy(self._cluster.now_s):
+            is_untried = self._has_untried_standby(slot) and not begins_pass
+            return None if is_untried else StayReason.NO_OTHER_HOST
 
-    def _is_missing_in_home(self, missing: Slot) -> bool:
-        """Return whether the home lacks a program, and the application should move for it."""
-        home = missing.home
-        if not home or missing.live_runs or any(name in missing.candidates for name in home):
-            return False
+        # It must have been unable to start, or have failed three times in a row.
+        if not has_failed_on_host(slot, run):
+            return StayReason.FEW_FAILURES
 
-        # An update may be about to add it, or a move is already under way.
-        if any(slot.update for slot in self._slots) or not self._homes.has_begun_in_home():
-            return False
+        # After a failed start or a long wait, the back-off would only prolong the outage. Between
+        # two passes, it is the shortest pause.
+        is_urgent = (run.phase is Phase.START_FAILED or has_waited(slot)) and not begins_pass
+        if not _has_no_back_off_to_await(status) and not (is_urgent and _is_pausing(status, run)):
+            return StayReason.BACK_OFF
 
-        is_down = missing in self._in_own_state(State.UNSCHEDULABLE)
-        return missing.rule.has_failover and is_down and bool(self._dependents_to_move_for(missing))
-
-    def _dependents_to_move_for(self, missing: Slot) -> list[Slot]:
-        """Return the programs that wait for one that the home lacks, and that justify a move.
-
-        The master must have chosen the home while the hosts with that program were absent, which
-        is so after a failover and at the first start.
-        """
-        if missing.run is not None and not is_ended_by_host(missing.run):
-            return []
-
-        waiting = [
-            slot
-            for slot in self._in_own_state(State.STARTABLE)
-            if any(unmet.entry == missing.namespec for unmet in slot.unmet)
-        ]
-        required = (each for each in self._outcomes if each.slot.rule.required)
-        is_working = any(map(_serves_in_home, required))
-
-        # The application has never run on the other host, and an operator may have chosen this one.
-        if missing.run is None:
-            if is_working or any(map(_is_placed_by_operator, self._slots)):
-                return []
-
-            # A program that has run here needs the missing one only since a standby was updated.
-            waiting = [slot for slot in waiting if slot.run is None]
-
-        # The move is one-way, because a home that lacks a needed program cannot be the fallback.
-        # An optional dependent must therefore not put a required program that works at risk.
-        if missing.rule.required and not is_working:
-            return waiting
-        return [slot for slot in waiting if slot.rule.required]
-
-    def _ends_wait_for(self, missing: Slot, cause: Cause) -> bool:
-        """Return whether the round of a move would start a missing program and a dependent.
-
-        Every start that is due takes part in the choice of the next home, with its own strategy and
-        hosts. If these led back to the present home, the application would restart again and again.
-        """
-        record = replace(self._record, round=self._record.round + 1, cause=cause)
-        moved = replace(self._application, record=record)
-
-        starts = {slot.namespec: cause for slot in self._slots if slot.live_runs}
-        for slot in self._in_own_state(State.STARTABLE, State.UNSCHEDULABLE):
-            starts[slot.namespec] = start_cause(self._cluster, moved, slot)
-
-        layout = Homes(self._cluster, moved, self._slots).choose_for_start(starts)
-
-        # To a new master, a host that is switched off is only late for a while.
-        if not all(self._cluster.host(name).accepts_starts for name in layout.values()):
-            return False
-
-        # A host that is outdated or unfit is worth the risk only for a required dependent.
-        dependents = self._dependents_to_move_for(missing)
-        if any(layout.get(slot.namespec) in drawbacks_of(moved, slot) for slot in self._slots):
-            dependents = [slot for slot in dependents if slot.rule.required]
-        return missing.namespec in layout and any(slot.namespec in layout for slot in dependents)
-
-    def _in_own_state(self, *states: State) -> list[Slot]:
-        return [outcome.slot for outcome in self._outcomes if outcome.own_status.state in states]
+        # A home that is a node has failed only when the program's cycle through its hosts is over.
+        if next_attempt(self._cluster, self._application, slot).continues_cycle:
+            return StayReason.UNTRIED_HOST_IN_HOME
+        return None
 
     def _has_untried_standby(self, slot: Slot) -> bool:
         """Return whether a host is available on which a program's check has not failed yet."""
@@ -525,17 +639,16 @@ class Moves:
         obstacles = (obstacle(self._cluster, slot, name, tried) for name in slot.candidates)
         return Obstacle.NOT_HOME in obstacles
 
-    def _move_for(self, failed: SlotOutcome, run: RunRecord) -> Move | None:
-        """Return the move for a program that has failed in the home, or None to retry in place.
+    def _plan_for(self, failed: Slot, run: RunRecord) -> _Plan | Stay:
+        """Return how the application would leave its home for a program, or why it would not.
 
         A needed program tries every other home, returns to the fallback, and after a pause begins
         another pass. A program that is only unproven tries every other home once. Any other, such
         as a mailer that keeps crashing, must not take the healthy shop around the hosts.
         """
-        slot = failed.slot
-        is_needed = slot.rule.required or self._has_no_working_service(slot, run)
-        if not is_needed and slot.namespec not in self._record.unproven:
-            return None
+        is_needed = failed.rule.required or self._has_no_working_service(failed)
+        if not is_needed and failed.namespec not in self._record.unproven:
+            return Stay(StayReason.NOT_NEEDED)
 
         home = self._homes.place_of(run.address)
         record = replace(
@@ -543,27 +656,28 @@ class Moves:
             failed_homes=tuple(dict.fromkeys((*self._homes.failed_homes(), home))),
             failed_at=self._cluster.timestamp,
         )
-        if self._has_worked_in_home(slot, is_needed=is_needed):
+        if self._has_worked_in_home(failed, is_needed=is_needed):
             record = replace(record, fallback=home)
-        cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=run.address)
+        cause = Cause(kind=CauseKind.HOME_FAILED, subject=failed.namespec, address=run.address)
         move = Move(cause, record, awaits_slow_programs=bool(self._slow_programs(cause)))
 
         # The current pass has another home.
-        if self._has_next_home(move, is_needed=is_needed):
-            return move
+        if next_host := self._next_host(move, is_needed=is_needed):
+            return _Plan(move, next_host, begins_pass=False)
 
-        # It has none. Only a needed program begins another pass, and not one that has merely missed
-        # its readiness deadline, because it may only be slow.
-        if not is_needed or not _has_no_back_off_to_await(failed.own_status):
-            return None
+        # It has none. Only a needed program begins another pass.
+        record = replace(record, failed_homes=(home,))
+        next_host = self._next_host(replace(move, record=record), is_needed=is_needed)
+        if not is_needed or not next_host:
+            return Stay(StayReason.NO_OTHER_HOST)
 
         # A supervisord that hangs makes no retries in place, so the pause would be an outage.
         is_stalled = self._cluster.host(run.address).is_stalled
-        pause_s = record.pause_s if is_stalled else self._elapsed_pause_s()
+        pause_s = record.pause_s if is_stalled else self._elapsed_pause_s(failed)
         if pause_s is None:
-            return None
-        move = replace(move, record=replace(record, failed_homes=(home,), pause_s=pause_s))
-        return move if self._has_next_home(move, is_needed=is_needed) else None
+            return Stay(StayReason.BETWEEN_PASSES)
+        move = replace(move, record=replace(record, pause_s=pause_s))
+        return _Plan(move, next_host, begins_pass=True)
 
     def _has_worked_in_home(self, failed: Slot, *, is_needed: bool) -> bool:
         """Return whether the home that a program has failed in is good enough as a fallback."""
@@ -574,28 +688,20 @@ class Moves:
         # It never has, but the application does its work without it.
         return not is_needed and required_programs_work(self._outcomes)
 
-    def _has_no_working_service(self, failed: Slot, run: RunRecord) -> bool:
+    def _has_no_working_service(self, failed: Slot) -> bool:
         """Return whether no service works because of a failure, and not of an operator's stop."""
-        if any(map(_may_work, self._outcomes)):
+        others = (each for each in self._outcomes if each.slot.key != failed.key)
+        if any(_may_work(each) and not _is_waiting(each) for each in others):
             return False
 
-        sequenced = (slot for slot in self._slots if slot.rule.start_order < math.inf)
-        if not any(map(_is_stopped, sequenced)):
-            return True
-
-        # A pass that has begun continues, although an operator has stopped a service.
-        if self._homes.failed_homes():
-            return True
-
         # Suppose that a mailer has been crashing for days, and an operator stops the web server.
-        # No service works then, but that must not move the application. A program that worked
-        # until a moment ago, and has had few restarts, does move it.
-        attempts = failed.assignment.restart_attempts if failed.assignment else 0
-        was_working = run.has_started or run.cause.kind is CauseKind.CRASH
-        return was_working and attempts < HOST_FAILURES_MAX
+        # No service works then, but only a failure that has begun since moves the application.
+        sequenced = (slot for slot in self._slots if slot.rule.start_order < math.inf)
+        stopped_at = max(map(_stopped_at, sequenced), default=0)
+        return failed.assignment is not None and failed.assignment.failed_at >= stopped_at
 
-    def _has_next_home(self, move: Move, *, is_needed: bool) -> bool:
-        """Return whether the round for a failure would take the application to a better home."""
+    def _next_host(self, move: Move, *, is_needed: bool) -> str:
+        """Return the failed program's host after a move, or '' if no home would be better."""
         failed_name = move.cause.subject
         record = move.record
 
@@ -607,40 +713,41 @@ class Moves:
         moved = replace(self._application, record=replace(record, round=record.round + 1))
         layout = Homes(self._cluster, moved, self._slots).choose(starts)
         if failed_name not in layout:
-            return False
+            return ""
 
         # A failing worker must not take the application to a host that lacks the healthy store.
         if not is_needed and starts.keys() - layout.keys():
-            return False
+            return ""
 
         target = self._homes.place_of(layout[failed_name])
         is_untried = target not in record.failed_homes
         is_elsewhere = target != self._homes.place_of(move.cause.address)
         returns_to_fallback = is_elsewhere and target == record.fallback
-        return is_untried or (is_needed and returns_to_fallback)
+        return layout[failed_name] if is_untried or (is_needed and returns_to_fallback) else ""
 
-    def _elapsed_pause_s(self) -> int | None:
+    def _elapsed_pause_s(self, failed: Slot) -> int | None:
         """Return the pause before the next pass if it is over, or None while it lasts."""
         doubled_s = 2 * self._record.pause_s
 
         # A move interrupts the programs that run, and repeats completed one-shot programs.
-        disturbed = [
+        interrupted = [
             slot
             for slot in self._slots
+            if slot.key != failed.key
             if slot.is_serving or (slot.rule.is_service and slot.completed_run)
         ]
 
         # If there are none, the back-off of the failed program was the pause.
-        if not disturbed:
+        if not interrupted:
             return min(max(doubled_s, 2), int(BACK_OFF_S[-1]))
 
         pause_s = min(max(doubled_s, PASS_PAUSE_S), PASS_PAUSE_MAX_S)
-        undisturbed_since_s = min(slot.changed_s for slot in disturbed)
-        return pause_s if self._cluster.now_s >= undisturbed_since_s + pause_s else None
+        working_since_s = min(slot.working_since_s for slot in interrupted)
+        return pause_s if self._cluster.now_s >= working_since_s + pause_s else None
 
     # --- case 4: drains, dead supervisords and the command `move` --------------------------
 
-    def _cause_to_move_all(self) -> Cause | None:
+    def _cause_to_move_all(self) -> Cause | Stay | None:
         """Return the drain, move or dead supervisord for which all running programs leave now."""
         application = self._application
         live = [outcome.own_status for outcome in self._outcomes if outcome.slot.live_runs]
@@ -651,7 +758,7 @@ class Moves:
 
         # A drain moves one application at a time, and lets a start or stop finish first.
         if application.moving_application or any(status.state in IN_PROGRESS for status in live):
-            return None
+            return Stay(StayReason.NOT_ITS_TURN)
 
         # Before step 3, `home_leaving_outcomes()` has decided whether it must leave and can. That
         # decision is in the statuses, because hosts that are not the master show it too.
@@ -691,8 +798,9 @@ class Moves:
         changed = []
         for slot, outcome in zip(slots, self._outcomes, strict=True):
             is_running = slot.live_runs and outcome.status.state in (State.READY, State.OUTDATED)
-            is_late = outcome.status.reason is Reason.NOT_READY
-            if is_running or (is_late and status.state is State.OUTDATED):
+            is_trying = is_further_attempt(slot) and not outcome.status.is_ending
+            has_failed = outcome.status.reason is Reason.NOT_READY or is_trying
+            if is_running or (has_failed and status.state is State.OUTDATED):
                 changed.append(SlotOutcome(slot, status, status))
         return changed
 
@@ -728,15 +836,11 @@ class Moves:
     def _in_next_home(self, slot: Slot) -> Slot:
         """Return a program without the unmet entries that a move of its application may meet.
 
-        A database that fails after an operator's restart is retried in place. If its host is to
-        blame after all, the web server that requires it must not hold up the operator's move.
+        A database that fails is retried in place for a time. If its host is to blame, the web
+        server that requires it must not hold up the operator's move.
         """
-        retried = {
-            each.namespec
-            for each in self._slots
-            if each.disturbance and not _is_stopped(each) and not each.desired.is_disabled
-        }
-        return replace(slot, unmet=tuple(each for each in slot.unmet if each.entry not in retried))
+        coming = may_recover_by_move(self._outcomes)
+        return replace(slot, unmet=tuple(each for each in slot.unmet if each.entry not in coming))
 
     def _awaited_job(self, cause: Cause) -> str:
         """Return a scheduled job that must end before a drain moves the application, or ''.
@@ -772,7 +876,7 @@ class Moves:
                 causes.append(drain)
 
             cause = _cause_to_leave_host(self._cluster, self._application, slot, run)
-            if cause is None:
+            if not isinstance(cause, Cause):
                 continue
 
             # A move to another host of the same node concerns only that program.
@@ -843,50 +947,57 @@ def required_programs_work(outcomes: Sequence[SlotOutcome]) -> bool:
     return all(outcome.is_healthy for outcome in outcomes if outcome.slot.rule.required)
 
 
-def _ties_to_home(slot: Slot) -> bool:
-    """Return whether a program forbids case 3, and the early stop of the slow programs."""
-    if slot.desired.is_paused:
-        return True
+def may_recover_by_move(outcomes: Sequence[SlotOutcome]) -> set[str]:
+    """Return the programs of a colocated application that its next home may get to work again.
 
-    # An operator has stopped the database, so the host is not to blame if the server fails.
-    if slot.rule.required and _is_stopped(slot):
-        return True
-
-    # It runs, but could not start in the next home.
-    return bool(slot.live_runs and (slot.desired.is_disabled or slot.unmet_outside))
-
-
-def _serves_in_home(outcome: SlotOutcome) -> bool:
-    """Return whether a program runs, or is a service that is between two runs in its home.
-
-    A rolling restart or a single crash leaves such a gap. Whether the service's own failures move
-    the application is decided by `_has_failed_in_home`.
+    These are the programs that are being retried, and those that only wait for such programs.
     """
-    slot = outcome.slot
-    if slot.is_serving:
-        return True
-    if not slot.rule.is_service or slot.kind is ProgramKind.FLOATING_ADDRESS:
-        return False
+    candidates = [
+        outcome.slot
+        for outcome in outcomes
+        if _is_being_retried(outcome)
+        or (outcome.own_status.state is State.STARTABLE and outcome.slot.unmet)
+    ]
 
-    # No further run follows if it has completed, is disabled, or has reached its `restart_limit`.
-    status = outcome.own_status
-    if status.state not in IN_PROGRESS and status.reason is not Reason.BACK_OFF:
-        return False
-    return slot.run is not None and slot.run.address in (slot.home or ())
-
-
-def _is_placed_by_operator(slot: Slot) -> bool:
-    """Return whether an operator has named a program's host or strategy, or started it by hand."""
-    desired = slot.desired
-    if desired.move.timestamp or desired.start.address or desired.start.strategy:
-        return True
-    return any(run.cause.kind is CauseKind.MANUAL_START for run in slot.live_runs)
+    names: set[str] = set()
+    while True:
+        found = {
+            slot.namespec
+            for slot in candidates
+            if all(unmet.entry in names for unmet in slot.unmet)
+        }
+        if found == names:
+            return names
+        names = found
 
 
-def _is_stopped(slot: Slot) -> bool:
+def _stopped_at(slot: Slot) -> int:
+    """Return the timestamp of the operator's stop that keeps a program down, or 0."""
     if slot.desired.is_stopped:
-        return True
-    return slot.run is not None and is_stopped_by_operator(slot, slot.run)
+        return slot.desired.stop.timestamp
+    return slot.run.ended_at if slot.run is not None and is_stopped(slot) else 0
+
+
+def _is_being_retried(outcome: SlotOutcome) -> bool:
+    """Return whether a program has failed recently, and runs or will be started again."""
+    slot = outcome.slot
+    if not has_recent_failure(slot) or is_stopped(slot) or slot.desired.is_disabled:
+        return False
+
+    status = outcome.own_status
+    return slot.active_run is not None or status.reason in RETRIES or status.state in IN_PROGRESS
+
+
+def _is_waiting(outcome: SlotOutcome) -> bool:
+    """Return whether a program does not work, and is retried until `move_after` is over."""
+    is_early = reason_to_wait(outcome.slot) is StayReason.WAITING
+    return is_early and _is_being_retried(outcome) and not works(outcome.slot)
+
+
+def _is_pausing(status: Status, run: RunRecord) -> bool:
+    """Return whether a program is down until its next attempt, or after its last failed start."""
+    has_failed_start = run.phase is Phase.START_FAILED and status.state is State.FAILED
+    return has_failed_start or status.reason is Reason.BACK_OFF
 
 
 def _has_no_back_off_to_await(status: Status) -> bool:

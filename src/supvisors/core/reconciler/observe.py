@@ -13,6 +13,7 @@ from typing import Final
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.fence_changes import with_fence_change
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.move_after import reason_to_wait, with_times
 from supvisors.core.reconciler.moves import after_survival
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import unreported_start
@@ -68,23 +69,22 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
         others = _other_runs(cluster, slot, assignment.run, known, found)
         assignment = replace(assignment, others=others)
 
-    assignment = _with_unhealthy_hosts(slot, assignment, (*known, *found))
     assignment = _with_progress(cluster, application, slot, assignment)
-    if assignment == previous:
-        return slot
-    return with_assignment(cluster, slot, assignment)
+    if assignment != previous:
+        slot = with_assignment(cluster, slot, assignment)
+    return _with_unhealthy_hosts(slot, (*known, *found))
 
 
 def with_assignment(cluster: Cluster, slot: Slot, assignment: Assignment) -> Slot:
     """Return a slot with a changed assignment. Ten minutes of uptime have cleared its failures."""
     was_running = slot.run is not None and slot.run.phase is Phase.RUNNING
-    was_stable = was_running and cluster.now_s >= slot.changed_s + STABLE_S
+    was_stable = was_running and cluster.now_s >= slot.working_since_s + STABLE_S
 
     # A run on a host that it had left as UNHEALTHY begins with the maximum. A count above that
     # means that it has failed again, and may have been UNHEALTHY all that time.
     if was_stable and assignment.run.failures <= HOST_FAILURES_MAX:
         assignment = _without_failures(assignment)
-    return replace(slot, assignment=assignment, changed_s=cluster.now_s)
+    return replace(slot, assignment=with_times(cluster, slot, assignment), changed_s=cluster.now_s)
 
 
 def _without_failures(assignment: Assignment) -> Assignment:
@@ -174,10 +174,11 @@ def _with_report(cluster: Cluster, record: RunRecord, reported: Run) -> RunRecor
         if is_still_starting:
             record = replace(record, was_late=True, ended_at=record.ended_at or cluster.timestamp)
 
-    # The host has restarted the process within the run. Recording that changes the assignment,
-    # so the uptime counts from now.
-    if reported.failures != record.failures and record.phase is Phase.RUNNING:
-        record = replace(record, failures=reported.failures, disturbance=reported.disturbance)
+    # A process has failed or recovered within the run. Recording that changes the assignment, from
+    # which its uptime and its failing time follow.
+    has_changed = (reported.failures, reported.is_failing) != (record.failures, record.is_failing)
+    if has_changed and record.phase is Phase.RUNNING:
+        record = replace(record, failures=reported.failures, is_failing=reported.is_failing)
 
     # Any report overrides an end that the master has only concluded: a lost host may return with
     # the run, and a delayed command may still begin a run that the master has given up.
@@ -195,7 +196,7 @@ def _with_report(cluster: Cluster, record: RunRecord, reported: Run) -> RunRecor
         is_presumed=False,
         failures=reported.failures,
         was_unhealthy=reported.was_unhealthy,
-        disturbance=reported.disturbance,
+        is_failing=reported.is_failing,
     )
 
 
@@ -496,12 +497,15 @@ def _was_stopped_before_failover(slot: Slot, previous: Assignment, run: RunRecor
 # --- step 2: what follows for the assignment -----------------------------------------------
 
 
-def _with_unhealthy_hosts(
-    slot: Slot, assignment: Assignment, runs: Sequence[RunRecord]
-) -> Assignment:
+def _with_unhealthy_hosts(slot: Slot, runs: Sequence[RunRecord]) -> Slot:
     """Record the hosts that have used up their health restarts on any copy of the program."""
     for run in runs:
-        if not run.was_unhealthy or run.failures < HOST_FAILURES_MAX:
+        assignment = slot.assignment
+        if assignment is None or not run.was_unhealthy or run.failures < HOST_FAILURES_MAX:
+            continue
+
+        # While it has to stay on its host, a process that hangs is restarted each time.
+        if run.address == assignment.run.address and reason_to_wait(slot):
             continue
 
         # An operator's start gives every host a new chance.
@@ -509,7 +513,8 @@ def _with_unhealthy_hosts(
         hosts = assignment.unhealthy_hosts
         if is_current and run.address not in hosts:
             assignment = replace(assignment, unhealthy_hosts=(*hosts, run.address))
-    return assignment
+            slot = replace(slot, assignment=assignment)
+    return slot
 
 
 def _with_progress(

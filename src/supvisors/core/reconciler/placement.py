@@ -8,6 +8,7 @@ from enum import IntEnum, StrEnum
 from typing import Final
 
 from supvisors.core.protocol.records import START_REQUESTS, Cause, CauseKind
+from supvisors.core.reconciler.failures import is_ended_by_host
 from supvisors.core.reconciler.model import (
     PENDING_RESERVE,
     Application,
@@ -15,9 +16,10 @@ from supvisors.core.reconciler.model import (
     Host,
     HostState,
     Slot,
+    StayReason,
 )
+from supvisors.core.reconciler.move_after import reason_to_wait
 from supvisors.core.reconciler.pauses import held_host
-from supvisors.core.reconciler.runs import has_rebooted
 from supvisors.domain.model import Distribution, StartingStrategy
 from supvisors.domain.runs import Defect, Phase
 
@@ -213,10 +215,42 @@ def _is_local_start(cluster: Cluster, application: Application, slot: Slot, caus
 def eligible(
     cluster: Cluster, application: Application, slot: Slot, cause: Cause
 ) -> tuple[str, ...]:
-    """Return those of a program's candidate hosts that the starting strategy allows."""
+    """Return those of a program's candidate hosts that the starting strategy and the wait allow."""
     if local := local_host(cluster, application, slot, cause):
         return (local,) if local in slot.candidates else ()
+    if kept := kept_host(cluster, slot, cause):
+        return (kept,)
     return slot.candidates
+
+
+def reason_to_retry_in_place(cluster: Cluster, slot: Slot) -> StayReason | None:
+    """Return `reason_to_wait`, unless the program's host cannot take its next start."""
+    reason = reason_to_wait(slot)
+    run = slot.run
+    if reason is None or run is None or run.address not in slot.candidates:
+        return None
+
+    # The host is lost, drained or full, its supervisord has died or hangs, or the application has
+    # left it for another reason.
+    if obstacle(cluster, slot, run.address) not in (None, Obstacle.LATE):
+        return None
+
+    # A host whose permit has expired is only late at first. The failover must not wait for it.
+    if is_ended_by_host(run) and not cluster.host(run.address).accepts_starts:
+        return None
+    return reason
+
+
+def kept_host(cluster: Cluster, slot: Slot, cause: Cause) -> str:
+    """Return the host on which a program that has failed must be retried, or '' for any."""
+    run = slot.run
+    if run is None or not reason_to_retry_in_place(cluster, slot):
+        return ""
+
+    # An operator has since named a host or a strategy.
+    if pending_move(slot) or (_names_strategy(cause) and cause != run.cause):
+        return ""
+    return run.address
 
 
 def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]) -> str | None:
@@ -282,9 +316,6 @@ def host_for(
         return obstacle(cluster, slot, name, failed_hosts) is None
 
     names = eligible(cluster, application, slot, cause)
-    if (own_host := _host_after_disturbance(cluster, slot, cause)) in names:
-        names = (own_host,)
-
     for name in _preferred_hosts(slot, cause):
         if name in names and fits(name):
             return name
@@ -315,22 +346,6 @@ def _first_choices(
     if drawbacks := drawbacks_of(application, slot):
         return most_ready({name: drawbacks.get(name, Drawback.NONE) for name in hosts})
     return hosts
-
-
-def _host_after_disturbance(cluster: Cluster, slot: Slot, cause: Cause) -> str:
-    """Return the host that a program keeps because an operator has caused its failure, or ''."""
-    run = slot.run
-    if run is None or not slot.disturbance or has_rebooted(cluster, run):
-        return ""
-
-    # The operator has since named a host or a strategy.
-    if pending_move(slot) or (_names_strategy(cause) and cause != run.cause):
-        return ""
-
-    # The host is lost or drained, or the application has left it for another reason.
-    if obstacle(cluster, slot, run.address) not in (None, Obstacle.LATE):
-        return ""
-    return run.address
 
 
 def _host_of_manual_start(

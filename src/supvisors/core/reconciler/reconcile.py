@@ -19,6 +19,7 @@ from supvisors.core.reconciler import (
     conflicts,
     gate,
     halts,
+    move_after,
     move_history,
     rolling_restarts,
     rounds,
@@ -67,6 +68,9 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     if application.rule.is_colocated:
         draft.put(*colocation.reserve(loaded_cluster, draft.application, draft.outcomes))
 
+    # Every director can explain why a program keeps its host.
+    draft.put(*Moves(loaded_cluster, draft.application, draft.outcomes).staying_outcomes())
+
     outcomes = draft.outcomes
     if not cluster.may_act:
         return Result(application.record, tuple(outcomes))
@@ -80,6 +84,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
 def _first_draft(cluster: Cluster, application: Application, slots: Iterable[Slot]) -> Draft:
     """Observe the slots, restrict them to the hosts that are open to them, and assess each."""
     observed = [observe(cluster, application, slot) for slot in slots]
+    observed = move_after.with_excuses(cluster, observed)
     draft = Draft(cluster, application)
 
     if not application.rule.is_colocated:

@@ -102,6 +102,13 @@ def is_stopped_by_operator(slot: Slot, run: RunRecord) -> bool:
     return is_operator_stop(run) and is_final(slot, run)
 
 
+def is_stopped(slot: Slot) -> bool:
+    """Return whether an operator has stopped a program, with either tool."""
+    if slot.desired.is_stopped:
+        return True
+    return slot.run is not None and is_stopped_by_operator(slot, slot.run)
+
+
 def is_operator_stop(run: RunRecord) -> bool:
     """Return whether a run was stopped with `supervisorctl` or by the conflict strategy STOP."""
     cause = run.stop_requested

@@ -17,12 +17,11 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.move_after import with_times
 from supvisors.core.reconciler.observe import as_replaced, with_self_fence
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import pending_reserve
-from supvisors.core.reconciler.runs import has_crashed, has_rebooted
 from supvisors.domain.immutable import replace
-from supvisors.domain.runs import Disturbance
 
 
 def assign_runs(draft: Draft, occupancy: Occupancy) -> Cluster:
@@ -86,7 +85,6 @@ def _with_new_run(
         is_retry=attempt.is_retry,
         probation_s=0 if slot.rule.wait_exit else attempt.cause.healthy_s,
         previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
-        disturbance=_inherited_disturbance(cluster, slot, host),
     )
     run = with_self_fence(cluster, slot, run, slot.wanted_self_fence_s)
 
@@ -102,20 +100,5 @@ def _with_new_run(
         halted_at=previous.halted_at,
         unhealthy_hosts=attempt.unhealthy_hosts,
     )
+    assignment = with_times(cluster, slot, assignment)
     return replace(slot, assignment=assignment, changed_s=cluster.now_s, reserved_on="")
-
-
-def _inherited_disturbance(cluster: Cluster, slot: Slot, host: str) -> Disturbance:
-    """Return the disturbance with which a program's next run begins on a host."""
-    run = slot.run
-
-    # After the loss or reboot of a host, no operator may be there to move the program once more.
-    if run is None or not cluster.is_reporting(run.address) or has_rebooted(cluster, run):
-        return Disturbance.NONE
-
-    # An operator who moves a web server with bad code must not start a tour of all hosts. But if
-    # a server that worked fails after a drain, the new host is probably to blame.
-    was_failing = run.is_retry or has_crashed(run) or not slot.is_ready(run)
-    if host == run.address or was_failing:
-        return run.disturbance
-    return Disturbance.NONE

@@ -20,7 +20,7 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.moves import replacement_status
+from supvisors.core.reconciler.moves import is_further_attempt, replacement_status
 from supvisors.core.reconciler.placement import (
     Obstacle,
     is_removed,
@@ -182,6 +182,12 @@ def _active_status(
         return replacement_status(cluster, application, slot, run) or _ready_status(slot, run)
 
     status = _starting_status(cluster, slot, run)
+
+    # A drain or a move interrupts a further attempt. A rolling restart waits for its result.
+    if restart is None and is_further_attempt(slot):
+        replacement = replacement_status(cluster, application, slot, run)
+        if replacement is not None and replacement.state is State.OUTDATED:
+            return replacement
 
     # A program in a crash loop counts as failed until it is ready. It is then no longer in
     # progress, and `gate.py` treats it like any other failed program, except directly after a move.

@@ -78,7 +78,6 @@ class ProcessHooks:
             empty; see `RunControl.defers_exit`.
         instruction_of: returns the instruction for the program with a namespec.
         arm_fence_guard: returns the guard that the program with a namespec needs, or None.
-        record_signal: called with the namespec before Supervisor's `signal` command takes effect.
 
     Attributes:
         spawns: how often Supervisor has tried to spawn the process.
@@ -99,7 +98,6 @@ class ProcessHooks:
         defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
         instruction_of: Callable[[str], Instruction],
         arm_fence_guard: Callable[[str], FenceGuard | None],
-        record_signal: Callable[[str], None],
     ) -> None:
         self.process = process
         self.group = process.group.config.name if process.group else process.config.name
@@ -138,7 +136,7 @@ class ProcessHooks:
         self._override_spawn()
         self._override_finish(guard.wrap(instruction_of, Instruction("")))
         self._override_arguments(arm_fence_guard)
-        self._override_causes(guard.wrap(record_signal, None))
+        self._override_causes()
 
     def _override_spawn(self) -> None:
         process = self.process
@@ -261,21 +259,16 @@ class ProcessHooks:
                     log.watch(handler, self._guard.wrap)
                     self.log_starts[dispatcher.channel] = log.observed_end()
 
-    def _override_causes(self, record_signal: Callable[[str], None]) -> None:
+    def _override_causes(self) -> None:
         process = self.process
         causes = self.causes
         record_stop = self._guard.wrap(causes.record_stop, None)
         stop = process.stop
-        signal = process.signal
         transition = process.transition
 
         def stop_with_cause() -> str | None:
             record_stop(process.config.options.mood)
             return stop()
-
-        def record_and_signal(sig: int) -> str | None:
-            record_signal(self.namespec)
-            return signal(sig)
 
         def automatic_transition() -> None:
             # Supervisor would send SIGKILL to a PID that it has already reaped.
@@ -283,7 +276,6 @@ class ProcessHooks:
                 causes.run_automatically(transition)
 
         process.stop = stop_with_cause
-        process.signal = record_and_signal
         process.transition = automatic_transition
 
     @property

@@ -24,7 +24,6 @@ from supvisors.domain.runs import (
     BY_UPDATE,
     CauseCode,
     CheckOutcome,
-    Disturbance,
     ExecutionId,
     Instructions,
     Phase,
@@ -346,10 +345,6 @@ class RunControl:
         was_active = programs.end(programs.get(hooks.namespec), Phase.STOPPED_BY_UPDATE)
         _stop_process(hooks, cause)
         return was_active
-
-    def record_signal(self, namespec: str) -> None:
-        """Record that an operator sends a signal to a process, which may make it fail."""
-        self.tracker.record_operator_action(namespec, Disturbance.SIGNAL)
 
     def detect_shutdown(self) -> None:
         """Check whether supervisord has begun a shutdown or reload, and record that.

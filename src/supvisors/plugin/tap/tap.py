@@ -284,7 +284,6 @@ class Tap:
                 self._runs.defers_exit,
                 self._tracker.instruction,
                 self._runs.arm_fence_guard,
-                self._runs.record_signal,
             )
             setattr(process, ATTRIBUTE, hooks)
         return hooks

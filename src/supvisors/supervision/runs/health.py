@@ -14,7 +14,6 @@ from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
     STABLE_S,
     CheckOutcome,
-    Disturbance,
     ExecutionId,
     HealthState,
     Instruction,
@@ -27,9 +26,14 @@ from supvisors.supervision.runs.conditions import StartConditions
 from supvisors.supervision.runs.programs import ANY_CHECK, ERROR_LENGTH_MAX, Program, ProgramTable
 
 #: The delay before each restart of an unhealthy process. There are no more within the window.
-#: A service uses only the first `HOST_FAILURES_MAX` delays, and then leaves the host.
+#: A service uses only the first `HOST_FAILURES_MAX` delays, and then the master decides.
 HEALTH_RESTART_DELAYS_S: Final = (0, 1, 2, 4, 8)
 HEALTH_RESTART_WINDOW_S: Final = 600
+#: The delay before each restart for `memory_limit`, of which there can be any number.
+MEMORY_RESTART_DELAY_S: Final = 1
+
+#: The states in which the liveness check and the memory limit can make a process UNHEALTHY.
+_WATCHED: Final = (HealthState.READY, HealthState.LATE)
 
 
 class CheckEvidence(NamedTuple):
@@ -71,7 +75,9 @@ class HealthTracker:
         health = run.health
         is_waiting = health is not HealthState.UNHEALTHY and not self.has_passed(namespec, run)
         match outcome:
-            case CheckOutcome.LATE | CheckOutcome.FAILED if program.is_on_test:
+            case CheckOutcome.LATE | CheckOutcome.FAILED | CheckOutcome.OVER_LIMIT if (
+                program.is_on_test
+            ):
                 program.test_failure = program.test_failure or reason
             case CheckOutcome.PASSED if not run.has_passed:
                 self._programs.update(program, has_passed=True)
@@ -80,13 +86,27 @@ class HealthTracker:
             case CheckOutcome.PENDING if is_waiting and health is HealthState.WAITING:
                 self._programs.set_health(program, HealthState.WAITING, reason)
             case CheckOutcome.LATE if is_waiting:
-                self._programs.set_health(program, HealthState.LATE, reason)
-            case CheckOutcome.FAILED if health in (HealthState.READY, HealthState.LATE):
+                self._fail(program, HealthState.LATE, reason)
+            case CheckOutcome.OVER_LIMIT if health is HealthState.READY:
                 self._programs.set_health(program, HealthState.UNHEALTHY, reason)
+            case CheckOutcome.FAILED | CheckOutcome.OVER_LIMIT if health in _WATCHED:
+                self._fail(program, HealthState.UNHEALTHY, reason)
             case CheckOutcome.RECOVERED if health is HealthState.UNHEALTHY:
                 self._set_not_passed(program, HealthState.LATE)
 
         self.refresh(program)
+
+    def _fail(self, program: Program, health: HealthState, reason: str) -> None:
+        self._programs.set_health(program, health, reason)
+        if program.run is not None and not program.run.is_failing:
+            self._programs.update(program, is_failing=True)
+
+        # A process that has worked for ten minutes is restarted here. With the count of an earlier
+        # series, the master would take it for one that is being left UNHEALTHY, and move it.
+        if program.run is not None and program.run.failures >= HOST_FAILURES_MAX:
+            failures = _earlier_failures(program, program.health_since_s)
+            if health is HealthState.UNHEALTHY and not failures:
+                self._programs.update(program, failures=0)
 
     def age_s(self, namespec: str) -> float:
         """Return for how long a process has been in its current health state."""
@@ -106,12 +126,15 @@ class HealthTracker:
         is_waiting = run.awaits_readiness and run.health is not HealthState.UNHEALTHY
         if is_waiting and program.is_running and has_passed:
             self._programs.update(program, awaits_readiness=False)
-        if program.working_since_s is None and program.is_running and has_passed:
-            program.working_since_s = self._monotonic_s()
 
-        if not self._conditions.instruction(program.namespec).has_checks:
+        has_checks = self._conditions.instruction(program.namespec).has_checks
+        is_unhealthy = has_checks and run.health is HealthState.UNHEALTHY
+        if run.is_failing and program.is_running and has_passed and not is_unhealthy:
+            self._programs.update(program, is_failing=False)
+
+        if not has_checks:
             self._programs.set_health(program, HealthState.NONE)
-        elif run.health is HealthState.UNHEALTHY:
+        elif is_unhealthy:
             pass
         elif not has_passed:
             if run.health not in (HealthState.WAITING, HealthState.LATE):
@@ -247,7 +270,9 @@ class HealthTracker:
 
         recent_s = self._recent_restarts_s(program)
         since_s = program.health_since_s
-        if instruction.counts_failures:
+        if not run.is_failing:
+            due_s = since_s + MEMORY_RESTART_DELAY_S
+        elif instruction.counts_failures:
             failures = _earlier_failures(program, since_s)
             if failures < HOST_FAILURES_MAX:
                 due_s = since_s + HEALTH_RESTART_DELAYS_S[failures]
@@ -271,17 +296,22 @@ class HealthTracker:
 
         Args:
             has_worked: False if the process has passed no check in its whole start allowance. If
-                it was a restart, a service leaves the host instead of waiting that long again.
+                it was a restart, the master decides at once, instead of waiting that long again.
         """
         program = self._programs.get(namespec)
         run = program.run
         if run is None or self.restart_delay_s(namespec, execution) != 0:
             return False
-        program.health_restarts_s = (*self._recent_restarts_s(program), self._monotonic_s())
         self._programs.update(program, health_restarts=run.health_restarts + 1)
-        if not has_worked:
-            program.working_since_s = None  # without a readiness check, it has only seemed to work
 
+        # A server that leaks has not failed, and would leak on any host. Like an expected exit, its
+        # restart ends a series of failures. A scheduled job is never repeated.
+        if not run.is_failing and not self._conditions.instruction(namespec).is_scheduled:
+            self._programs.update(program, failures=0, is_memory_restart=True)
+            program.is_health_restarting = True
+            return True
+
+        program.health_restarts_s = (*self._recent_restarts_s(program), self._monotonic_s())
         least = HOST_FAILURES_MAX if run.failures and not has_worked else 0
         if self.count_failure(program, program.health_since_s, run.health_reason, least):
             program.is_health_restarting = True
@@ -302,32 +332,19 @@ class HealthTracker:
         failures = 1
         if instruction.counts_failures:
             failures = max(least, _earlier_failures(program, at_s) + 1)
-        self._programs.update(program, failures=failures, error=error[:ERROR_LENGTH_MAX])
-        self.blame_stopped_sibling(program)
+        self._programs.update(
+            program,
+            failures=failures,
+            error=error[:ERROR_LENGTH_MAX],
+            is_failing=True,
+            is_memory_restart=False,
+        )
 
         if instruction.is_scheduled or (
             failures >= HOST_FAILURES_MAX and self._conditions.has_master
         ):
             return False
         return not (instruction.reports_crashes and self._conditions.is_connected())
-
-    def blame_stopped_sibling(self, program: Program) -> None:
-        """Mark a failure as disturbed while an operator keeps a required program stopped.
-
-        A web server may notice only after minutes that its database is gone. The mark outlasts the
-        stop, so the application does not move at the moment when the database is started again.
-        """
-        if not self._conditions.instruction(program.namespec).is_service:
-            return
-
-        for sibling in self._conditions.group_of(program.namespec):
-            if not sibling.is_required:
-                continue
-            is_stopped_here = self._programs.get(sibling.namespec).local_stop is not None
-            if sibling.is_stopped or (is_stopped_here and not sibling.assigned_to):
-                program.working_since_s = None  # however long it has worked
-                self._programs.set_disturbance(program, Disturbance.STOP)
-                return
 
     def _recent_restarts_s(self, program: Program) -> list[float]:
         since_s = self._monotonic_s() - HEALTH_RESTART_WINDOW_S

@@ -10,7 +10,6 @@ from supvisors.domain.runs import (
     ACTIVE_PHASES,
     PROGRAMS_MAX,
     Defect,
-    Disturbance,
     HealthState,
     Instruction,
     Origin,
@@ -19,7 +18,6 @@ from supvisors.domain.runs import (
     Run,
     UpdateStage,
 )
-from supvisors.supervision.runs.disturbances import OperatorActions
 
 ERROR_LENGTH_MAX: Final = 200
 #: `Program.awaited_check` until the agent has named one.
@@ -48,7 +46,6 @@ class Program:
         is_autostart_over: `autostart` does not apply until its group is added again.
         has_process, is_running: its active run has a process, and that process is RUNNING.
         spawned_s: when its current or last process was spawned or adopted.
-        working_since_s: when its current process first became ready, or None if it has not.
         has_retries_left: its last run has failed before Supervisor had used up `startretries`.
         stopped_here_s: when `supervisorctl stop` last stopped it, unless `supervisorctl start` on
             this host has followed.
@@ -75,7 +72,6 @@ class Program:
     has_process: bool = False
     is_running: bool = False
     spawned_s: float | None = None
-    working_since_s: float | None = None
     has_retries_left: bool = False
     stopped_here_s: float | None = None
     exit_phase: Phase | None = None
@@ -109,7 +105,6 @@ class ProgramTable:
     The attributes spare supervisord from visiting all programs in each iteration of its loop.
 
     Attributes:
-        operator_actions: from which `Run.disturbance` is derived when a process ends.
         self_fenced: the `self_fence_s` of each active run that has one, by namespec.
         stops_version: changes whenever the `local_stop` of a program does.
         updated: the reports of the last runs whose local stop has turned out to be an update.
@@ -125,7 +120,6 @@ class ProgramTable:
         self._prepared: Mapping[str, Defect] = {}
         self._paused: Set[str] = frozenset()
         self._paused_with_self_fence: Set[str] = frozenset()
-        self.operator_actions = OperatorActions()
         #: The highest run ID of any program whose record was dropped.
         self._dropped_run_id = 0
         self.self_fenced: dict[str, int] = {}
@@ -263,12 +257,7 @@ class ProgramTable:
         """Return a new run whose ID invalidates a start command that is on its way."""
         # The master may still have a record of a dropped run, and would ignore a lower ID.
         highest = program.highest_run_id or self._dropped_run_id
-
-        # As after a restart without a master. Otherwise the start command carries the disturbance.
-        disturbance = Disturbance.NONE
-        if program.run is not None and program.run.incarnation == self._incarnation:
-            disturbance = program.run.disturbance
-        return Run(self._incarnation, highest + 2, origin, generation, disturbance=disturbance)
+        return Run(self._incarnation, highest + 2, origin, generation)
 
     def begin(self, namespec: str, run: Run) -> None:
         """Make a new run the program's last one."""
@@ -313,29 +302,7 @@ class ProgramTable:
         program.has_process = False
         program.is_running = False
         program.awaited_check = ANY_CHECK
-        self._revise_disturbance(program)
         self.set_health(program, HealthState.NONE)
-
-    def _revise_disturbance(self, program: Program) -> None:
-        run = program.run
-        since_s = program.working_since_s
-        program.working_since_s = None
-
-        # A process that has never worked leaves the explanation of the earlier failures in place.
-        if run is None or since_s is None:
-            return
-
-        until_s = self._monotonic_s()
-        if run.health is HealthState.UNHEALTHY:
-            until_s = program.health_since_s
-        disturbance = self.operator_actions.disturbance(
-            program.namespec, run.disturbance, since_s=since_s, until_s=until_s
-        )
-        self.set_disturbance(program, disturbance)
-
-    def set_disturbance(self, program: Program, disturbance: Disturbance) -> None:
-        if program.run is not None and program.run.disturbance is not disturbance:
-            self.update(program, disturbance=disturbance)
 
     def set_health(self, program: Program, health: HealthState, reason: str = "") -> None:
         run = program.run

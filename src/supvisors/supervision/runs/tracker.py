@@ -18,7 +18,6 @@ from supvisors.domain.runs import (
     ACTIVE_PHASES,
     ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
-    Disturbance,
     Instruction,
     Instructions,
     Origin,
@@ -114,10 +113,6 @@ class RunTracker:
             if self.conditions.is_unchecked(each.namespec):
                 self.programs.add(each.namespec).is_autostart_over = True
 
-            # An operator has stopped a database that may run elsewhere, under `failover = spread`.
-            if each.is_stopped and not self.instruction(each.namespec).is_stopped:
-                self.record_operator_action(each.namespec, Disturbance.STOP)
-
         spawned = (each for each in self.programs if each.has_process)
         previous = [(each, self.instruction(each.namespec)) for each in spawned]
         self.conditions.set_instructions(instructions, self._monotonic_s())
@@ -140,14 +135,6 @@ class RunTracker:
         self.conditions.set_loaded_checks(group, checks)
         for program, instruction, loaded in previous:
             self.health.apply_loaded_checks(program, instruction, loaded)
-
-    def record_operator_action(self, namespec: str, kind: Disturbance) -> None:
-        """Record an operator's STOP or SIGNAL, before it takes effect; see `disturbances.py`."""
-        instruction = self.instruction(namespec)
-
-        # No other program depends on a running job.
-        if instruction.is_service and not instruction.is_scheduled:
-            self.programs.operator_actions.record(namespec, kind, self._monotonic_s())
 
     # --- starts ----------------------------------------------------------------------------
 
@@ -179,7 +166,6 @@ class RunTracker:
             command.round,
             self_fence_s=self_fence_s,
             failures=command.failures,
-            disturbance=command.disturbance,
         )
         self.programs.begin(namespec, run)
         return None
@@ -359,22 +345,17 @@ class RunTracker:
         run = self.run(namespec)
         return run is not None and run.is_same(command)
 
-    def stop_by_command(
-        self, namespec: str, command: RunCommand | None = None, *, is_by_operator: bool = False
-    ) -> bool:
+    def stop_by_command(self, namespec: str, command: RunCommand | None = None) -> bool:
         """Record a stop that an agent commands; return whether the caller must stop the process.
 
         Args:
             command: identifies the run to stop, or is None for whichever run is active.
-            is_by_operator: it is part of an operator's command, such as `supvisors restart`.
         """
         if command is not None:
             self.cancel(namespec, command)
             if not self.is_last_run(namespec, command):
                 return False
 
-        if is_by_operator and self.is_active(namespec):
-            self.record_operator_action(namespec, Disturbance.STOP)
         phase = self._leaving_phase or Phase.STOPPED_BY_COMMAND
         return self.programs.end(self.programs.get(namespec), phase)
 
@@ -391,9 +372,6 @@ class RunTracker:
             is_trusted: the caller may change the desired state of the cluster.
         """
         program = self.programs.get(namespec)
-        if program.active_run is not None:
-            self.record_operator_action(namespec, Disturbance.STOP)
-
         if self._leaving_phase:
             self.programs.end(program, self._leaving_phase)
             return
@@ -489,7 +467,7 @@ class RunTracker:
             restarts = autorestarts and not instruction.is_disabled
             if is_expected and restarts:
                 # A worker that exits after a number of jobs may never reach ten minutes of uptime.
-                self.programs.update(program, failures=0)
+                self.programs.update(program, failures=0, is_memory_restart=False)
             elif not is_done and not self.health.count_failure(program, self._monotonic_s(), error):
                 restarts = False  # for example, the master may choose another host
 
@@ -514,9 +492,6 @@ class RunTracker:
         """Record that Supervisor has refused to spawn the process, or has stopped retrying."""
         program = self.programs.get(namespec)
         error = error[:ERROR_LENGTH_MAX]
-        if program.active_run is not None:
-            self.health.blame_stopped_sibling(program)
-
         if self._leaving_phase:
             self.programs.end(program, self._leaving_phase)
         elif program.run is not None and program.run.has_started:

@@ -187,7 +187,11 @@ def _describe(application: str, problem: Mapping[str, Any], summary: ClusterSumm
     """Return what has happened, and for a lost host what becomes of the application."""
     kind, _, host = problem["subject"].partition(":")
     if kind != "host":
-        return f"{problem['title']}. {problem['reason'].removesuffix('.')}"
+        text = f"{problem['title']}. {problem['reason'].removesuffix('.')}"
+
+        # The application is about to move, and whoever is woken may want it to go now or to stay.
+        is_waiting = any(each["command"] == "move_process" for each in problem["actions"])
+        return f"{text}. Hint: {problem['hint']}" if is_waiting else text
 
     event = _HOST_EVENTS.get(problem["code"], "{} is unavailable").format(host)
     if not summary.master:

@@ -92,6 +92,7 @@ APPLICATION_WORDS = {
     "addresses": ["*"],
     "operational_status": "",
     "failover": "",
+    "move_after": 0,
     "requires": [],
 }
 
@@ -126,6 +127,7 @@ def test_unmanaged_application_has_the_default_rule() -> None:
         "addresses": ["*"],
         "operational_status": "",
         "failover": "",
+        "move_after": 0,
         "requires": [],
     }
 

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from supvisors.core.explain import texts
+from supvisors.core.explain import stays, texts
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import (
     Cluster,
@@ -55,7 +55,8 @@ def test_every_status_in_the_golden_cases_is_explained() -> None:
                 assert (outcome.status.state, outcome.status.reason) in texts.TEXTS, path.name
                 reason = texts.explain(dump.cluster, outcome)
                 assert reason, path.name
-                assert ". " not in reason, "a reason is one sentence"
+                status_text = reason.removesuffix(f". {stays.outlook(dump.cluster, outcome)}")
+                assert ". " not in status_text, "a reason is one sentence, apart from its outlook"
                 hint = texts.hint(dump.cluster, outcome)
                 assert hint or outcome.status.state not in STUCK, path.name
             if following == dump:

@@ -6,10 +6,12 @@ import pytest
 
 from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.protocol.messages import RequestAction
+from supvisors.core.view import Unready
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND, HealthState
 from tests.support.core.shop import HOSTS, Shop
+from tests.support.messages import assert_mentions
 
 REQUIRED_WEB = '<program name="web"><required>true</required></program>'
 
@@ -242,36 +244,36 @@ def test_definition_that_only_the_lost_host_had_is_ignored() -> None:
     ]
 
 
-def shop_on_a_standby_without_its_database(cache_rules: str = "") -> Shop:
-    """Return a shop that has failed over to gamma, where only `cache` and `mail` can run."""
-    rules = (
-        '<program name="db"><required>true</required></program>'
-        f'<program name="cache"><required>true</required>{cache_rules}</program>'
-        '<program name="web"><requires>:db</requires></program>'
-    )
-    shop = Shop("db cache web mail", rules, only={"db": ["beta"]}).started()
-    shop.run_for(40)
+def shop_that_has_lost_its_only_database() -> Shop:
+    rules = '<program name="web"><requires>:db</requires></program>'
+    shop = Shop("db web mail", rules, only={"db": ["beta"]}).started()
+
+    (standbys,) = shop.core.view().standbys
+    assert not standbys.ready
+    lacking = {each.address for each in standbys.others if each.reason is Unready.LACKS_PROGRAMS}
+    assert lacking >= {"gamma", "delta"}
+
     shop.lose("beta")
-    shop.run_for(60)
-    shop.come_back("beta")
-    shop.run_for(30)
-    assert shop.where("shop:cache") == shop.where("shop:mail") == ("gamma",)
+    shop.run_for(10)
+    assert shop.path("mail") == ["beta"]
     return shop
 
 
-def test_home_that_lacks_a_program_is_kept_while_a_required_service_backs_off() -> None:
-    shop = shop_on_a_standby_without_its_database()
-    for _ in range(2):
-        shop.report_states("shop:cache", "gamma", S.EXITED, expected=False)
-        shop.run_for(8)
-    assert shop.path("mail") == ["beta", "gamma"]
+def test_application_waits_for_the_only_host_that_has_a_program_which_another_requires() -> None:
+    shop = shop_that_has_lost_its_only_database()
+    shop.come_back("beta")
+    shop.run_for(5)
+    assert [shop.path(name) for name in ("db", "web", "mail")] == [["beta", "beta"]] * 3
 
 
-def test_home_that_lacks_a_program_is_left_when_no_required_service_will_run_again() -> None:
-    shop = shop_on_a_standby_without_its_database("<restart_limit>0</restart_limit>")
-    shop.report_states("shop:cache", "gamma", S.EXITED, expected=False)
-    shop.run_for(20)
-    assert shop.where("shop:db") == shop.where("shop:web") == ("beta",)
+def test_hint_about_a_missing_program_starts_the_programs_that_do_not_need_it() -> None:
+    shop = shop_that_has_lost_its_only_database()
+    warnings = [str(each) for each in shop.core.view().notices if "shop:mail" in each.subject]
+    assert_mentions(str(warnings), "start a host that has shop:db", "'supvisors stop shop:db'")
+
+    shop.ask_master("stop_process", "shop:db")
+    shop.run_for(5)
+    assert shop.where("shop:mail") == ("gamma",)
 
 
 def test_failover_prefers_the_host_that_defines_all_programs_as_predicted() -> None:
