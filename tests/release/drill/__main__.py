@@ -9,7 +9,7 @@ import time
 
 from tests.release.drill.audit import Audit
 from tests.release.drill.cluster import DrillCluster, running_cluster
-from tests.release.drill.events import EVENTS, hang
+from tests.release.drill.events import DEFAULT_EVENTS, EVENTS, hang
 from tests.release.drill.pager import SHOP_ALARM, alert_failures
 from tests.support.runner.requirements import REQUIREMENTS, is_available
 from tests.support.tree import ROOT
@@ -29,6 +29,7 @@ def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
     errors = []
     try:
         cluster.wait_until_settled()
+        cluster.set_move_after(event.move_after_s)
         event.prepare(cluster)
         cluster.wait_for_end_of_alerts()
         host = cluster.service_host()
@@ -72,10 +73,11 @@ def _report(
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.release.drill", description=__doc__)
-    parser.add_argument("events", nargs="*", metavar="EVENT", help=f"default: {' '.join(EVENTS)}")
+    default = " ".join(DEFAULT_EVENTS)
+    parser.add_argument("events", nargs="*", metavar="EVENT", help=f"default: {default}")
     parser.add_argument("--fast", action="store_true", help="tick_period 0.25 and self_fence 4")
     options = parser.parse_args()
-    pending = options.events or list(EVENTS)
+    pending = options.events or list(DEFAULT_EVENTS)
     if unknown := [name for name in pending if name not in EVENTS]:
         parser.error(f"unknown event {unknown[0]}. Hint: choose from {', '.join(EVENTS)}")
     for name in "netns", "mmdebstrap":

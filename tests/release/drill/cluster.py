@@ -33,13 +33,16 @@ from tests.support.tree import ROOT
 SHOP = Path(__file__).with_name("shop")
 EXAMPLES = (ROOT / "examples/alarm_panel.py", ROOT / "examples/auditor.py")
 PACKAGES = ("gunicorn", "nginx", "python3-celery", "python3-redis", "redis-server", "supervisor")
-#: The time limit of every wait. It allows for the longest back-off, 30 s, and a start.
+CONF = "/etc/supervisor/conf.d/shop.conf"
+#: The usual time limit of a wait. It allows for the longest back-off, 30 s, and a start.
 RECOVERY_S = 60.0
 
 
-def wait_until(condition: Callable[[], object], what: str | Callable[[], str]) -> None:
-    """Wait for a condition, or raise `AssertionError` after RECOVERY_S."""
-    wait_for(condition, what, RECOVERY_S, PERIOD_S)
+def wait_until(
+    condition: Callable[[], object], what: str | Callable[[], str], limit_s: float = RECOVERY_S
+) -> None:
+    """Wait for a condition, or raise `AssertionError` after the time limit."""
+    wait_for(condition, what, limit_s, PERIOD_S)
 
 
 class DrillCluster:
@@ -52,6 +55,19 @@ class DrillCluster:
         self.hosts = hosts
         self.observer = observer
         self._shared = shared
+        self._move_after_s: int | None = None
+
+    def set_move_after(self, wait_s: int | None) -> None:
+        """Give the shop this `move_after`, or remove the option. No program restarts for that."""
+        if wait_s == self._move_after_s:
+            return
+
+        for host in self.hosts.values():
+            host.run(f"sed -i '/^move_after = /d' {CONF}")
+            if wait_s is not None:
+                host.run(rf"sed -i '/^\[group:shop]/a move_after = {wait_s}' {CONF}")
+        self.service_host().run("supvisors cluster update --yes --healthy-time 0")
+        self._move_after_s = wait_s
 
     def audit(self) -> Audit:
         """Read the supervisord logs and the auditor's database."""
@@ -198,7 +214,7 @@ def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
         stack.enter_context(pager.running())
         conf = shop_conf(SHOP / "additions.conf", is_fast=is_fast) + pager.section
         for host in hosts.values():
-            host.write("/etc/supervisor/conf.d/shop.conf", conf)
+            host.write(CONF, conf)
         alpha.run("supvisors cluster update --yes")
         observer = Observer(hosts)
         with observer.running():

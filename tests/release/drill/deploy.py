@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.release.drill.cluster import (
+    CONF,
     PACKAGES,
     SHOP,
     form_cluster,
@@ -32,7 +33,6 @@ from tests.support.tree import ROOT
 LOGS = ROOT / "build" / "drill-deploy"
 RELEASES = SHOP.with_name("releases")
 FILES = (SHOP / "shop.py", RELEASES / "wsgi.py", RELEASES / "nginx.conf")
-CONF = "/etc/supervisor/conf.d/shop.conf"
 #: Plain Supervisor ignores `floating_address`.
 PLAIN_ADDRESS = f"[program:ip]\ncommand = supvisors-ip {SERVICE_IP}\n"
 ROW = "{:<42} {:>8} {:>7} {:>8}"

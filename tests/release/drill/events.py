@@ -10,6 +10,7 @@ import signal
 import stat
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
@@ -17,13 +18,17 @@ from functools import partial
 
 import psutil
 
-from tests.release.drill.cluster import DrillCluster, wait_until
+from supvisors.core.reconciler.move_after import PROVEN_AFTER_S
+from supvisors.domain.model import MOVE_AFTER_S
+from tests.release.drill.cluster import RECOVERY_S, DrillCluster, wait_until
 from tests.release.drill.observer import UNIT_CGROUP, copies_on
 from tests.support.debian.hosts import Host
 from tests.support.live.cluster import pause
 
 PAUSE_S = 10.0
 REDIS_OUTAGE_S = 90.0
+#: The `move_after` of the event `full-disk`.
+SHORT_WAIT_S = 15
 #: How long the last host runs alone, so that it can react to the shutdown of the others.
 ALONE_S = 10.0
 #: How long the fault of a side program lasts. It exceeds three crashes, and Supervisor's retries.
@@ -42,6 +47,7 @@ class Event:
         loses_no_request: the event fails if the client gets any error.
         must_alert: the fault always lasts long enough for an alarm or a warning.
         is_paused: the event fails if the shop raises an alarm.
+        move_after_s: the shop's option during the event, or None for the default.
     """
 
     apply: Callable[[DrillCluster, Host], None]
@@ -51,6 +57,7 @@ class Event:
     loses_no_request: bool = False
     must_alert: bool = True
     is_paused: bool = False
+    move_after_s: int | None = None
 
     def harm(self, restarts: list[str], failed_requests: int) -> Iterator[str]:
         """Yield a description of each effect that this event must not have."""
@@ -172,12 +179,25 @@ def hang(_: DrillCluster, host: Host) -> None:
         freeze(host, [main, *main.children()])
 
 
-def full_disk(cluster: DrillCluster, host: Host) -> None:
+def wait_for_proof_time(_: DrillCluster) -> None:
+    """Let Redis and the worker work on their host. Just after a move, they would have no wait."""
+    pause(PROVEN_AFTER_S)
+
+
+def full_disk(cluster: DrillCluster, host: Host, *, wait_s: int) -> None:
     """Make the worker crash at its first order after each start, on this host only."""
+    begin_s = time.monotonic()
     with _ending(host, "celery"):
         host.run("ln -sf /dev/full /var/spool/orders")
+
+    def has_redis_stopped() -> bool:
+        return all(copy.program != "redis" for copy in copies_on(host))
+
+    wait_until(has_redis_stopped, f"the move from {host.name}", wait_s + RECOVERY_S)
+    stayed_s = time.monotonic() - begin_s
     cluster.wait_for_service()
     host.run("rm /var/spool/orders")
+    assert stayed_s >= wait_s, f"the service has moved after only {stayed_s:.0f} s"
 
 
 def _wait_for_move(cluster: DrillCluster, host: Host) -> None:
@@ -322,7 +342,7 @@ _maintenance = partial(Event, must_alert=False, is_paused=True)
 _LASTING = ("bad-job", "broken-dashboard")
 
 #: Debian's unit has KillMode=process, and systemd's default is control-group.
-EVENTS = {
+DEFAULT_EVENTS = {
     **{
         f"{name}-{mode}": Event(
             apply, partial(set_kill_mode, mode=mode), must_alert=apply is poweroff
@@ -351,8 +371,16 @@ EVENTS = {
         must_alert=False,
     ),
     "hang": Event(hang, faulty=("gunicorn",)),
-    "full-disk": Event(full_disk, faulty=("celery",)),
-    "redis-outage": Event(redis_outage, faulty=("redis", "celery")),
+    "full-disk": Event(
+        partial(full_disk, wait_s=SHORT_WAIT_S),
+        wait_for_proof_time,
+        faulty=("celery",),
+        move_after_s=SHORT_WAIT_S,
+    ),
+    # A move would restart the other programs.
+    "redis-outage": Event(
+        redis_outage, wait_for_proof_time, faulty=("redis", "celery"), is_harmless=True
+    ),
     **{
         name: Event(apply, faulty=(program,), is_harmless=True, must_alert=name in _LASTING)
         for name, apply, program in (
@@ -369,4 +397,12 @@ EVENTS = {
     "paused-package-upgrade": _maintenance(package_upgrade),
     "power-cut-after-resume": Event(power_cut, pause_and_resume),
     "staged-shutdown": Event(staged_shutdown),
+}
+
+#: The further event takes six minutes, and runs only if it is named.
+EVENTS = {
+    **DEFAULT_EVENTS,
+    "full-disk-default-wait": Event(
+        partial(full_disk, wait_s=MOVE_AFTER_S), wait_for_proof_time, faulty=("celery",)
+    ),
 }
