@@ -59,7 +59,8 @@ unproven programs, and later forgets all three.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
+from functools import cached_property
 from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
@@ -74,7 +75,6 @@ from supvisors.core.reconciler.failures import (
 from supvisors.core.reconciler.homes import Homes, Starts
 from supvisors.core.reconciler.model import (
     AWAITS_HOST,
-    FAILURES,
     IN_PROGRESS,
     RETRIES,
     Application,
@@ -348,6 +348,8 @@ class Moves:
         self._outcomes = outcomes
         self._slots = [outcome.slot for outcome in outcomes]
         self._homes = Homes(cluster, application, self._slots)
+        #: The results of `_next_host`.
+        self._next_hosts: dict[Hashable, str] = {}
 
     def next_move(self, *, is_interrupted: bool, is_restarting: bool) -> Move | None:
         """Return the move that begins now, or None if the application stays.
@@ -406,7 +408,7 @@ class Moves:
 
     def _move_of_colocated(self) -> Move | None:
         """Return those moves of a colocated application that begin with its slow programs."""
-        if self._tie_to_home():
+        if self._tie_to_home:
             return None
 
         # A move that was decided earlier goes ahead once the slow programs have ended.
@@ -415,12 +417,14 @@ class Moves:
 
         # Case 3: a program keeps failing.
         for outcome, run in current_runs(self._application, self._outcomes):
-            slot = outcome.slot
-            is_down = outcome.own_status.state in FAILURES
-            if is_down or has_recent_failure(slot) or slot.is_left_unhealthy(self._cluster.now_s):
-                decision = self._decide_after_failure(outcome, run)
-                if isinstance(decision, Move):
-                    return decision
+            # The search for a next home is costly, and most programs work or have to wait.
+            if reason_to_retry_in_place(self._cluster, outcome.slot):
+                continue
+            if self._reason_to_retry(outcome, run, begins_pass=False):
+                continue
+            decision = self._decide_after_failure(outcome, run)
+            if isinstance(decision, Move):
+                return decision
 
         # Case 4: during a drain, the server keeps serving while a worker finishes its job.
         leaving = self._cause_to_move_all()
@@ -430,8 +434,9 @@ class Moves:
             return Move(leaving, self._record, awaits_slow_programs=True)
         return None
 
+    @cached_property
     def _tie_to_home(self) -> StayReason | None:
-        """Return what forbids case 3, and the early stop of the slow programs, or None."""
+        """What forbids case 3, and the early stop of the slow programs, or None."""
         slots = self._slots
         if any(slot.desired.is_paused for slot in slots):
             return StayReason.PAUSED
@@ -491,7 +496,7 @@ class Moves:
     def delayed_cause(self) -> Cause | None:
         """Return why the slow programs are stopping, or None if that move is cancelled."""
         cause = self._record.leaving
-        if cause is None or self._tie_to_home():
+        if cause is None or self._tie_to_home:
             return None
 
         # A move for a failure goes ahead, even if a retry has succeeded in the meantime.
@@ -555,7 +560,7 @@ class Moves:
 
         The lasting reasons come first, so that a `Stay` with a next host is a true forecast.
         """
-        if reason := self._tie_to_home() or self._reason_to_ignore(failed, run):
+        if reason := self._tie_to_home or self._reason_to_ignore(failed, run):
             return Stay(reason)
 
         wait = reason_to_retry_in_place(self._cluster, failed.slot)
@@ -662,12 +667,12 @@ class Moves:
         move = Move(cause, record, awaits_slow_programs=bool(self._slow_programs(cause)))
 
         # The current pass has another home.
-        if next_host := self._next_host(move, is_needed=is_needed):
+        if next_host := self._next_host(failed, move, is_needed=is_needed):
             return _Plan(move, next_host, begins_pass=False)
 
         # It has none. Only a needed program begins another pass.
         record = replace(record, failed_homes=(home,))
-        next_host = self._next_host(replace(move, record=record), is_needed=is_needed)
+        next_host = self._next_host(failed, replace(move, record=record), is_needed=is_needed)
         if not is_needed or not next_host:
             return Stay(StayReason.NO_OTHER_HOST)
 
@@ -700,8 +705,17 @@ class Moves:
         stopped_at = max(map(_stopped_at, sequenced), default=0)
         return failed.assignment is not None and failed.assignment.failed_at >= stopped_at
 
-    def _next_host(self, move: Move, *, is_needed: bool) -> str:
+    def _next_host(self, failed: Slot, move: Move, *, is_needed: bool) -> str:
         """Return the failed program's host after a move, or '' if no home would be better."""
+        # Forty workers fail together if their database is down, and one search will do for all.
+        record = move.record
+        homes = move.cause.address, record.failed_homes, record.fallback
+        key = failed.pool, failed.candidates, homes, is_needed
+        if key not in self._next_hosts:
+            self._next_hosts[key] = self._find_next_host(move, is_needed=is_needed)
+        return self._next_hosts[key]
+
+    def _find_next_host(self, move: Move, *, is_needed: bool) -> str:
         failed_name = move.cause.subject
         record = move.record
 
