@@ -40,6 +40,7 @@ CRASH = {
     "reason": "It exited.",
     "hint": "",
     "processes": [WEB],
+    "actions": [],
 }
 
 
@@ -198,6 +199,18 @@ def test_an_alarm_names_the_lost_host_and_what_follows(
     lost = {"subject": "host:a", "code": "host_silent", "hint": "", "processes": [WEB | process]}
     hosts.run(1, "bc", "DOWN", problems=[CRASH, lost])
     assert hosts.sent[0].text == f"shop is down: a stopped responding; {outlook}"
+
+
+@pytest.mark.parametrize(
+    ("command", "ending"), [("move_process", ". Hint: move or pause it"), ("start_programs", "")]
+)
+def test_an_alarm_has_the_hint_while_its_application_waits_to_move(
+    command: str, ending: str
+) -> None:
+    hosts = Hosts()
+    problem = CRASH | {"hint": "move or pause it", "actions": [{"command": command}]}
+    hosts.run(5, alarm="DOWN", problems=[problem])
+    assert hosts.sent[0].text == f"shop is down: web is down. It exited{ending}"
 
 
 def test_the_loss_of_a_host_does_not_resolve_the_warning_that_it_has_reported() -> None:
