@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final
@@ -69,13 +70,14 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
         if not is_retry or last.was_stopped_unhealthy:
             continue
         pauses_s[previous.host] = run.start_s - _pause_start_s(cluster, slot, previous, run)
+        if leaves_after_wait(cluster, slot, previous, run):
+            pauses_s[previous.host] = math.inf  # the wait replaces the back-off of this pass
         if previous.ending is Ending.START_FAILED and run.host not in pauses_s:
             continue  # a whole pass over the hosts is one attempt
         pause_s = max(pauses_s.values())
         pauses_s.clear()
         kind = ""
-        is_early = pause_s < back_off_s(attempts) * PAUSE_TOLERANCE
-        if is_early and not leaves_after_wait(cluster, slot, previous, run):
+        if pause_s < back_off_s(attempts) * PAUSE_TOLERANCE:
             kind = "back-off"
         if slot.rule.restart_limit is not None and attempts >= slot.rule.restart_limit:
             kind = "restart-limit"
