@@ -15,7 +15,7 @@ from typing import Any
 
 from supvisors.agent.dump import Dump
 from supvisors.core.explain.predicted_requires import resolve
-from supvisors.core.protocol.records import Assignment, Cause, RunRecord
+from supvisors.core.protocol.records import Assignment, Cause, Departure, RunRecord
 from supvisors.core.reconciler.model import (
     Application,
     Cluster,
@@ -197,6 +197,8 @@ def _text(value: Any) -> str:
         details = [value.timestamp, value.subject, value.address, value.strategy, value.at_a_time]
         text = ",".join(map(str, filter(None, details)))
         return f"{value.kind}({text})" if text else str(value.kind)
+    if isinstance(value, Departure):
+        return f"{value.address}({value.timestamp})"
     if isinstance(value, RunRecord):
         return f"{_name(value)} {_differences(_blank(value), value)}"
     if isinstance(value, tuple):

@@ -25,6 +25,7 @@ from supvisors.core.protocol.records import (
 from supvisors.core.reconciler.model import Cluster, Host, Slot
 from supvisors.core.reconciler.pauses import paused_rule
 from supvisors.core.reconciler.requires import entries_of
+from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -260,7 +261,9 @@ class Slots:
         name = slot.run.address if slot.run is not None else ""
         report = slot.reports.get(name)
         host = self.hosts.get(name)
-        if not (report and report.update and host and host.accepts_starts) or host.drain:
+        if not (report and report.update and host and host.accepts_starts):
+            return slot
+        if host.drain is not None and not has_returned(slot, host):
             return slot
         if report.update is not UpdateStage.REMOVAL:
             return replace(slot, update=report.update)

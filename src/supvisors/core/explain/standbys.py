@@ -12,7 +12,7 @@ from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain.texts import is_allowed
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
-from supvisors.core.reconciler.homes import missing_requirements
+from supvisors.core.reconciler.homes import Homes, missing_requirements
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
 from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
@@ -180,6 +180,8 @@ def _survey(cluster: Cluster, application: Application, all_slots: Sequence[Slot
             if host not in running and not (application.rule.is_colocated and host in active):
                 idle.setdefault(host, []).append(slot)
 
+    failed = _failed_hosts(cluster, application, slots)
+
     ready = []
     others = []
     for host, own in idle.items():
@@ -191,6 +193,8 @@ def _survey(cluster: Cluster, application: Application, all_slots: Sequence[Slot
 
         if why is None and host in defects:
             why = Unready.UNFIT, f"cannot start {min(defects[host])}"
+        elif why is None and host in failed:
+            why = Unready.UNFIT, f"has just failed to run {failed[host]}"
         elif why is None and host in outdated:
             why = Unready.OUTDATED, "is outdated"
 
@@ -217,6 +221,25 @@ def _failover_slots(slots: Sequence[Slot]) -> list[Slot]:
         if not slot.rule.schedule and (slot.desired.generation or slot.live_runs)
     ]
     return services or [slot for slot in wanted if slot.rule.schedule]
+
+
+def _failed_hosts(
+    cluster: Cluster, application: Application, slots: Sequence[Slot]
+) -> dict[str, str]:
+    """Return the hosts that were left for a failure, each with the name of what has failed there.
+
+    The master forgets them after ten minutes of uptime, and at an operator's start or move.
+    """
+    if application.rule.is_colocated:
+        homes = Homes(cluster, application, slots)
+        hosts = (host for home in homes.failed_homes() for host in homes.hosts_at(home))
+        return dict.fromkeys(hosts, application.record.name)
+
+    failed: dict[str, str] = {}
+    for slot in slots:
+        if slot.assignment is not None:
+            failed |= dict.fromkeys(slot.assignment.failed_hosts, slot.namespec)
+    return failed
 
 
 def _defects_by_host(

@@ -30,8 +30,11 @@ _BECAUSE: Final[Mapping[StayReason, str]] = {
     StayReason.DISABLED: "a disabled program could not start on another host",
     StayReason.UNMET_REQUIREMENT: "a requirement in another application is not met",
     StayReason.STARTED_BY_HAND: "it was started there by hand after the drain",
+    StayReason.DRAIN_FAILED: "the drain could not get it to work on another host",
     StayReason.NOT_RESTARTED: "its rule does not start it on another host",
 }
+#: The reasons that are shown although the program works.
+_ABOUT_HOST: Final = (StayReason.STARTED_BY_HAND, StayReason.DRAIN_FAILED, StayReason.NOT_RESTARTED)
 
 
 def outlook(cluster: Cluster, outcome: SlotOutcome) -> str:
@@ -115,8 +118,7 @@ def _shown_stay(cluster: Cluster, outcome: SlotOutcome) -> Stay | None:
     if outcome.stay is None or (run is None and outcome.status.reason not in RETRIES):
         return None
 
-    is_about_host = outcome.stay.reason in (StayReason.STARTED_BY_HAND, StayReason.NOT_RESTARTED)
-    if run is None or is_about_host:
+    if run is None or outcome.stay.reason in _ABOUT_HOST:
         return outcome.stay
     if has_proved_itself(cluster, slot):
         return None

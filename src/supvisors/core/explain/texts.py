@@ -37,6 +37,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
+    application_of,
 )
 from supvisors.domain.runs import (
     BY_AUTOSTART,
@@ -770,6 +771,28 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
     if hosts and is_drain and slot.replica:
         return f"{name} stays on {hosts}: each host runs its own copy"
     return ""
+
+
+def after_failed_drain(slots: Sequence[Slot], host: str) -> str:
+    """Return the result of a drain for those of its programs that have returned, or ''."""
+    returned = [slot for slot in slots if slot.returned_to == host]
+    if not returned:
+        return ""
+
+    names = [
+        slot.namespec if slot.home is None else application_of(slot.namespec) for slot in returned
+    ]
+    failures = [
+        f"{slot.namespec} did not start on {_start_errors(slot, hosts[:HOSTS_MAX])}"
+        for slot in returned
+        if slot.assignment is not None and (hosts := slot.assignment.failed_hosts)
+    ]
+    because = failures[0] if failures else "no other host could take it"
+    return (
+        f"do not switch {host} off: {', '.join(dict.fromkeys(names))} went back there, because "
+        f"{because}. Hint: repair the other hosts, run 'supvisors undrain {host}', and then drain "
+        "it again"
+    )
 
 
 def failed_hosts_of(outcome: SlotOutcome) -> tuple[str, ...]:

@@ -455,8 +455,12 @@ class Requests:
                 raise RequestRejectedError("FAILED", f"{text}. Hint: {release_hint(slot)}")
 
     def _move(self, request: Request, cause: Cause) -> _Records:
+        left_out = self._left_out_at(request.names, cause.address)
         for process in map(self._find, request.names):
             name = process.namespec
+            if name in left_out:
+                continue
+
             if not (process.managed and process.rule.single):
                 why = "each host runs its own copy" if process.managed else "it has no rule"
                 text = (
@@ -497,6 +501,26 @@ class Requests:
             services = {each.slot.namespec for each in outcomes if each.slot.rule.is_service}
             for name in sorted((may_recover_by_move(outcomes) & services) - set(request.names)):
                 yield DesiredState(name, move=cause)
+
+    def _left_out_at(self, names: Sequence[str], host: str) -> set[str]:
+        """Return those of an application's programs that a `move` need not take to a host.
+
+        A standby may have a lower `numprocs`, or lack an optional program. As in a failover, a
+        colocated application then does without these, and under `spread` they stay where they are.
+        """
+        name = application_of(names[0])
+        application = self._control_loop.application(name, ())
+        slots = [outcome.slot for outcome in self._control_loop.of_application(name)]
+
+        if application.rule.is_colocated:
+            cluster = self._slots.cluster(may_act=False)
+            homes = Homes(cluster, application, slots)
+            missing = (each for each in homes.confined_to(homes.place_of(host)) if each.is_omitted)
+        else:
+            missing = (e for e in slots if e.rule.has_failover and host not in e.candidates)
+
+        left_out = {slot.namespec for slot in missing if not slot.replica}
+        return set() if left_out.issuperset(names) else left_out
 
     def _keep(self, request: Request, cause: Cause) -> _Records:
         """Keep the copies on the request's host. Without one, spread them over their hosts."""

@@ -28,8 +28,17 @@ from supvisors.core.protocol.records import (
     Key,
     RunRecord,
 )
-from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Reason, Slot, SlotOutcome, State
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    RETRIES,
+    HostState,
+    Reason,
+    Slot,
+    SlotOutcome,
+    State,
+)
 from supvisors.core.reconciler.pauses import is_unconfirmed, unreachable_unfenced_host
+from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState, application_of
 from supvisors.domain.notice import with_details
@@ -50,6 +59,7 @@ _RESTARTS: Final = ("restart_process", "rolling_restart", "restart_application")
 PAUSE_TIMEOUT_S: Final = 30.0
 
 _MOVES: Final = ("move", "keep")
+_FAILED_STARTS: Final = RETRIES | {Reason.START_FAILED, Reason.NOT_READY}
 _AFTER_CRASH: Final = (CauseKind.CRASH, CauseKind.FAILURE_RESTARTS_APPLICATION)
 _REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
 #: The requests that fail if a required program is disabled and down.
@@ -199,6 +209,11 @@ class WaitingRequests:
         failed = {each.slot.namespec for each, _ in found if each.status.state is State.FAILED}
 
         problems = []
+        if wait.request.action == "drain":
+            slots = [outcome.slot for outcome in outcomes]
+            if returned := texts.after_failed_drain(slots, wait.request.names[0]):
+                problems.append(returned)
+
         for outcome, text in found:
             status = outcome.status
             is_blocked = (status.state, status.reason) == (State.BLOCKED, Reason.REQUIREMENT)
@@ -306,6 +321,9 @@ class WaitingRequests:
             if wait.request.action == "stop_process":
                 # On a fenced host, a stop leaves out the replicas that it cannot reach.
                 is_requested = desired.stop.timestamp >= wait.timestamp
+            elif wait.request.action == "move":
+                # A move leaves out the programs that a smaller standby does not have.
+                is_requested = desired.move.timestamp >= wait.timestamp
             else:
                 is_requested = is_managed or desired.generation >= wait.timestamp
             is_meant = not wait.request.address or replica in ("", wait.request.address)
@@ -362,8 +380,11 @@ class WaitingRequests:
             ending = (each for each in slot.live_runs if not each.is_active)
             return not any(map(self._is_reachable, ending))
 
-        # A program that was failing on the drained host may well work on the next one.
-        if action == "drain" and _awaits_first_attempt_elsewhere(outcome, wait.request.names[0]):
+        # A program that has failed, on the drained host or on another, may well work on the next.
+        if action == "drain" and (
+            _awaits_first_attempt_elsewhere(outcome, wait.request.names[0])
+            or self._is_trying_next_host(outcome)
+        ):
             return False
 
         if _is_accepted_while_blocked(wait, outcome):
@@ -387,6 +408,19 @@ class WaitingRequests:
             return bool(self._unreachable_unfenced_host(outcome.slot))
         return False
 
+    def _is_trying_next_host(self, outcome: SlotOutcome) -> bool:
+        """Return whether a program fails on its new host, and will try another one or return."""
+        run = outcome.slot.run
+        if run is None or run.departure is None or not is_arriving(outcome.slot, run):
+            return False
+        if outcome.stay is not None and not outcome.stay.next_host:
+            return False
+
+        origin = self._slots.hosts.get(run.departure.address)
+        return (
+            origin is not None and origin.accepts_starts and outcome.status.reason in _FAILED_STARTS
+        )
+
     def _has_move_settled(self, outcome: SlotOutcome) -> bool:
         """Return whether `move` or `conciliate --keep` has left a single copy, or cannot."""
         runs = outcome.slot.live_runs
@@ -394,7 +428,7 @@ class WaitingRequests:
             return outcome.status.reason is Reason.STOP_OVERDUE
         if len(runs) > 1:
             return not all(map(self._is_reachable, runs))
-        return outcome.status.state not in IN_PROGRESS
+        return outcome.status.state not in IN_PROGRESS and not self._is_trying_next_host(outcome)
 
     def _is_reachable(self, run: RunRecord) -> bool:
         host = self._slots.hosts.get(run.address)

@@ -94,7 +94,8 @@ class Cause:
     Later causes compare higher.
 
     Attributes:
-        timestamp: of a command, or 0 for an event that the master derives from the records.
+        timestamp: of a command, or 0 for an event that the master derives from the records. A
+            HOME_FAILED that continues a drain or a `move` has the timestamp of that command.
         request: the ID of the operator's request, as `HOST#NUMBER`.
         operator: the name that the operator gave, if any.
         subject: the application or processes that a command named, or the process that failed.
@@ -287,6 +288,14 @@ def _later(one: Cause, other: Cause) -> Cause:
 
 
 @immutable
+class Departure:
+    """The host on which a program worked until the drain or `move` with this timestamp."""
+
+    address: Name
+    timestamp: Count
+
+
+@immutable
 class RunRecord:
     """The master's record of one run, which is one execution of a program on one host.
 
@@ -313,6 +322,7 @@ class RunRecord:
         replaced_after_ms: how long its host had been silent by then, or 0 if that is unknown.
         previous_address: the host of the copy that it replaces, if that is another host.
         probation_s: the `healthy_s` of its cause until it has been ready for that long, then 0.
+        departure: where it returns to if its start fails; see `reconciler/returns.py`.
     """
 
     address: str
@@ -343,6 +353,7 @@ class RunRecord:
     next_self_fence_s: PermitSeconds | None = None
     fence_change: Count = 0
     is_fence_suspended: bool = False
+    departure: Departure | None = None
 
     @property
     def latest_self_fence_s(self) -> int:

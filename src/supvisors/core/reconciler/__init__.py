@@ -4,6 +4,7 @@
 
     1, 2  observe.py           Apply the hosts' reports to the assignments.
           move_after.py        Measure for how long each program has worked, or has kept failing.
+          returns.py           Find the programs that a failed drain has brought back.
           colocation.py        Restrict the programs of a colocated application to its home.
           status.py            Give each slot its own status.
     3     halts.py, rounds.py  Stop, restart or move the application as a whole.

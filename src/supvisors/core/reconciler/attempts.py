@@ -23,6 +23,7 @@ from supvisors.core.reconciler.failures import (
 from supvisors.core.reconciler.model import Application, Cluster, Slot
 from supvisors.core.reconciler.move_after import has_waited
 from supvisors.core.reconciler.placement import Obstacle, host_for, kept_host, obstacle
+from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_final
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import RunningFailureStrategy
@@ -171,8 +172,10 @@ def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
     has_failed = has_crashed(run) or run.phase in (Phase.START_FAILED, Phase.RESTART_DUE)
 
     # A start for another cause, such as a drain after the first start, begins with all hosts. Only
-    # the failures of a restarted program belong to one cycle, although each is a new cause.
-    if run.cause != cause and not (has_failed and slot.rule.is_restarted):
+    # the failures of a restarted or arriving program belong to one cycle, although each is a new
+    # cause.
+    is_same_cycle = (has_failed and slot.rule.is_restarted) or is_arriving(slot, run)
+    if run.cause != cause and not is_same_cycle:
         return ()
 
     # The host of the last run joins the list.
@@ -182,10 +185,6 @@ def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
 
     # That host has not failed yet, but the program has not worked there either.
     if has_failed or not run.has_started:
-        return assignment.failed_hosts
-
-    # A program that has returned to its drained host must not try the same hosts again.
-    if cause.kind is CauseKind.DRAIN:
         return assignment.failed_hosts
 
     # The program has worked, which ends the cycle.

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Cluster, Command, Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.move_after import uptime_due_s
+from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.reconciler.runs import fenced_s
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import ConciliationStrategy
@@ -78,8 +79,9 @@ def _is_still_wanted(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -> 
 
     # Its host was drained. A replica or a paused program stays there, and so does one that returns
     # to that host because it has failed everywhere else.
-    drain = cluster.host(run.address).drain
-    return drain is None or bool(slot.replica) or slot.desired.is_paused or run.cause == drain
+    host = cluster.host(run.address)
+    may_stay = bool(slot.replica) or slot.desired.is_paused or has_returned(slot, host)
+    return host.drain is None or may_stay
 
 
 def _stops_of_excluded_copies(cluster: Cluster, slot: Slot) -> Iterator[Command]:

@@ -13,6 +13,7 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.core.reconciler.model import Application, Cluster, Reason, Slot
 from supvisors.core.reconciler.move_after import has_waited
+from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import (
     drain_of,
     has_crashed,
@@ -115,6 +116,11 @@ def has_failed_on_host(slot: Slot, run: RunRecord) -> bool:
     """Return whether a start has failed, or a service or job has failed three times in a row."""
     if run.phase is Phase.START_FAILED:
         return True
+
+    # It may only be slow, but the host that it has left for a drain or a `move` is known to work.
+    if run.was_late and is_arriving(slot, run):
+        return True
+
     if not has_crashed(run) or not slot.rule.is_restarted:
         return False
 

@@ -24,6 +24,7 @@ from supvisors.core.reconciler.attempts import hosts_to_avoid
 from supvisors.core.reconciler.loaded_rules import is_of_other_release
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.requires import entries_of
+from supvisors.core.reconciler.returns import departure_for
 from supvisors.core.reconciler.runs import is_superseded
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
@@ -71,13 +72,15 @@ class Homes:
         usable = []
         for name in hosts:
             host = self._cluster.host(name)
-            if host.drain is not None and not self._is_paused_at(name):
+            if host.drain is not None and not self._stays_when_drained(name):
                 continue
             if host.accepts_starts or host.state is HostState.LATE:
                 usable.append(name)
         return usable
 
-    def _is_paused_at(self, host: str) -> bool:
+    def _stays_when_drained(self, host: str) -> bool:
+        if any(slot.returned_to == host for slot in self._slots):
+            return True
         is_home = self.place_of(host) == self._record.home
         return is_home and any(slot.desired.is_paused for slot in self._slots)
 
@@ -189,10 +192,12 @@ class Homes:
             return self.without_home()
 
         place = self.place_of(next(iter(layout.values())))
+        drained = next((name for name in layout.values() if self._cluster.host(name).drain), "")
+
         slots = []
         for slot in self.confined_to(place):
             if slot.namespec in layout:
-                slot = replace(slot, home=(layout[slot.namespec],))
+                slot = replace(slot, home=(layout[slot.namespec],), returned_to=drained)
             slots.append(slot)
         return slots
 
@@ -256,6 +261,15 @@ class Homes:
 
     def choose(self, starts: Starts) -> Layout:
         """Return the layout in the best place that has room for all sequenced programs, or {}."""
+        layouts = self._layouts(starts)
+
+        has_untried_place = not layouts.keys() <= set(self.failed_homes())
+        if not has_untried_place and (layout := self._layout_in_drained_origin(starts)):
+            return layout
+        return layouts[self._best_place(max(starts.values()), layouts)] if layouts else {}
+
+    def _layouts(self, starts: Starts) -> dict[str, Layout]:
+        """Return the layout in each place that has room for all sequenced programs."""
         needed = [slot for slot in self._slots if slot.namespec in starts or _is_sequenced(slot)]
         places = {
             place: hosts
@@ -272,7 +286,21 @@ class Homes:
                 if layout := self.lay_out(needed, starts, hosts):
                     layouts[place] = layout
             if layouts:
-                return layouts[self._best_place(max(starts.values()), layouts)]
+                return layouts
+        return {}
+
+    def _layout_in_drained_origin(self, starts: Starts) -> Layout:
+        """Return the layout in the place that a drain has taken the application from, or {}."""
+        for slot in self._slots:
+            if slot.namespec not in starts:
+                continue
+            departure = departure_for(self._application, slot, starts[slot.namespec])
+            if departure is None or self._cluster.host(departure.address).drain is None:
+                continue
+
+            returning = (replace(each, returned_to=departure.address) for each in self._slots)
+            layouts = Homes(self._cluster, self._application, returning)._layouts(starts)
+            return layouts.get(self.place_of(departure.address), {})
         return {}
 
     def choose_for_start(self, starts: Starts) -> Layout:

@@ -211,6 +211,7 @@ class StayReason(StrEnum):
     REPLICA = "replica"
     UNMANAGED = "unmanaged"
     STARTED_BY_HAND = "started_by_hand"
+    DRAIN_FAILED = "drain_failed"
     NOT_RESTARTED = "not_restarted"
     NOT_ITS_TURN = "not_its_turn"
 
@@ -270,9 +271,11 @@ class Slot:
         program: under `failover`, the name of that section if it has `numprocs`, otherwise ''.
         is_omitted: its application does without it, because the home does not define it.
         lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
-        update: its stage on the host of its run, unless that host is unavailable or drained.
+        update: its stage on the host of its run, unless that host is unavailable or to be left.
         outdated_hosts: those whose definition of its group is not the cluster's release.
         excuse: why its failures do not count at present, or None. `reconcile()` sets it.
+        returned_to: the drained host that it may use, because the drain has failed, or ''.
+            `reconcile()` sets it.
     """
 
     namespec: str
@@ -302,6 +305,7 @@ class Slot:
     outdated_hosts: tuple[str, ...] = ()
     other_rules: Mapping[str, LoadedRules] = field(default_factory=dict)
     excuse: StayReason | None = None
+    returned_to: str = ""
 
     @property
     def key(self) -> Key:

@@ -25,6 +25,7 @@ from typing import Final
 
 from supvisors.core.protocol.records import Assignment, RunRecord
 from supvisors.core.reconciler.model import Cluster, Slot, StayReason
+from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import is_same_run, is_stopped, is_stopped_by_operator
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import START_ALLOWANCE_S
@@ -48,6 +49,8 @@ def reason_to_wait(slot: Slot) -> StayReason | None:
 
     if assignment.is_excused:
         return slot.excuse or StayReason.NOT_TRIED_AGAIN
+    if is_arriving(slot, assignment.run):
+        return None
     if slot.rule.move_after is None:
         return StayReason.NEVER
 
@@ -110,7 +113,8 @@ def uptime_due_s(slot: Slot) -> float | None:
 
     if assignment.worked_on != assignment.run.address or assignment.is_excused:
         return slot.working_since_s + proof_time_s(slot)
-    return slot.working_since_s + STABLE_S if assignment.failed_at else None
+    has_failures = assignment.failed_at or assignment.failed_hosts
+    return slot.working_since_s + STABLE_S if has_failures else None
 
 
 def _is_measured(slot: Slot) -> bool:
@@ -192,7 +196,7 @@ def _with_elapsed_time(
 def _after_uptime(cluster: Cluster, slot: Slot, assignment: Assignment) -> Assignment:
     """Record what follows from the uptime of a slot that has worked until now."""
     if cluster.now_s >= slot.working_since_s + STABLE_S:
-        assignment = replace(assignment, failed_at=0, failing_ms=0)
+        assignment = replace(assignment, failed_at=0, failing_ms=0, failed_hosts=())
     if has_proved_itself(cluster, slot):
         assignment = replace(assignment, worked_on=assignment.run.address, is_excused=False)
     return assignment

@@ -6,7 +6,8 @@ following reasons. Other modules carry out these decisions, and add no reason of
 One running program moves (`replacement_status`):
 
 1. An operator has moved it, its host is drained, or its supervisord has died.
-2. It is a service that stays UNHEALTHY, and an untried host has become available.
+2. It is a service that stays UNHEALTHY, and an untried host has become available. Or case 1 has
+   taken it to a host on which it does not become ready; see `returns.py`.
 
 The whole application moves, in a new round that repeats its init jobs (`Moves.next_move`):
 
@@ -44,6 +45,7 @@ Terms:
     evacuation     A move for a drain or a dead supervisord. It is cancelled if that cause goes away
                    before the round begins.
     needed         A program that is required, or without which no service of the application works.
+                   So is one that a drain or a `move` has stopped, until it works again.
     unproven       A program that has not worked yet in the home to which it has just moved.
     pass           One series of moves for case 3, which tries every other home once.
     fallback       The home in which the application last worked.
@@ -101,6 +103,7 @@ from supvisors.core.reconciler.placement import (
     place_of,
     reason_to_retry_in_place,
 )
+from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
@@ -139,7 +142,9 @@ def replacement_status(
         cluster, application, slot, run
     )
     if not isinstance(cause, Cause):
-        cause = _cause_for_unhealthy(cluster, application, slot, run)
+        cause = _cause_for_late_arrival(cluster, application, slot, run) or _cause_for_unhealthy(
+            cluster, application, slot, run
+        )
         if not isinstance(cause, Cause):
             return None
     elif not _has_next_host(cluster, application, slot, cause):
@@ -182,6 +187,19 @@ def _cause_to_leave_host(
 
     if is_moved:
         return slot.desired.move
+    return _cause_to_evacuate(cluster, application, slot, run)
+
+
+def _cause_to_evacuate(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Cause | Stay:
+    """Return why a run leaves or keeps a host that is drained, or whose supervisord has died."""
+    drain = drain_of(cluster, run, even_if_manual=True)
+    is_abandoned = cluster.host(run.address).is_abandoned
+
+    # It has just failed on every other host.
+    if run.address == slot.returned_to and not is_abandoned:
+        return Stay(StayReason.DRAIN_FAILED)
 
     # A program that was started by hand on a drained host may stay, but not a service that has
     # failed once: the count of a drained host stops at 1, so it would restart the service forever.
@@ -213,6 +231,18 @@ def _prevents_failover(application: Application) -> bool:
         for slot in application.slots
         if slot.run is not None
     )
+
+
+def _cause_for_late_arrival(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Cause | None:
+    """Return the drain or `move` that goes on, if its new run has missed its readiness deadline."""
+    if not (run.was_late and is_arriving(slot, run)) or application.rule.is_colocated:
+        return None
+    if slot.desired.is_disabled:
+        return None
+    next_host = host_for(cluster, application, slot, run.cause, hosts_to_avoid(slot, run.cause))
+    return run.cause if next_host else None
 
 
 def _cause_for_unhealthy(
@@ -513,7 +543,11 @@ class Moves:
         return cause if status is not None and status.state is State.OUTDATED else None
 
     def _slow_programs(self, cause: Cause) -> list[Slot]:
-        """Return the slow programs that come first in the stop order, while any of them is alive.
+        """Return those of `_stopped_first` that are still alive."""
+        return [slot for slot in self._stopped_first(cause) if slot.live_runs]
+
+    def _stopped_first(self, cause: Cause) -> list[Slot]:
+        """Return the slow programs that come first in the stop order.
 
         They stop before the round begins, so that a failed program is retried in the meantime, and
         an evacuation can still be cancelled.
@@ -527,28 +561,34 @@ class Moves:
             if is_quick or slot.namespec == cause.subject:
                 first_in_round = max(first_in_round, slot.stop_order)
 
-        slow = [
+        return [
             slot
             for slot in self._slots
             if slot.rule.has_failover and slot.stop_order > first_in_round
         ]
-        return slow if any(slot.live_runs for slot in slow) else []
 
     def slow_program_outcomes(self) -> list[SlotOutcome]:
         """Return new outcomes that stop the slow programs before a move, and keep them down."""
         cause = self.delayed_cause()
-        if cause is None or not (slow := self._slow_programs(cause)):
+        if cause is None:
             return []
 
-        awaited = next(slot.namespec for slot in slow if slot.live_runs)
-        waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, awaited, cause)
+        # The other hosts receive the end of the last slow program before the master's new round.
+        alive = self._slow_programs(cause) or [slot for slot in self._slots if slot.live_runs]
+        if not alive:
+            return []
+        waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, alive[0].namespec, cause)
+        slow = {slot.key for slot in self._stopped_first(cause)}
 
         changed = []
         for outcome in self._outcomes:
             slot = outcome.slot
             state = outcome.status.state
             is_up = slot.live_runs and state not in (State.STOPPING, State.WAITING)
-            if (is_up or state is State.STARTABLE) and slot in slow:
+
+            # A worker that has ended fits nowhere while the others keep the drained host as home.
+            is_due = state in (State.STARTABLE, State.UNSCHEDULABLE)
+            if (is_up or is_due) and slot.key in slow:
                 status = while_stopping(self._cluster, slot, waiting)
                 changed.append(SlotOutcome(slot, status, status))
         return changed
@@ -572,13 +612,16 @@ class Moves:
             return plan
 
         # The mailer has been broken for days, but the web server has only just begun to fail.
-        is_own_move = failed.slot.rule.required or failed.slot.namespec in self._record.unproven
+        is_own_move = failed.slot.rule.required or self._is_unproven(failed.slot, run)
         if not is_own_move and any(map(_is_waiting, self._outcomes)):
             wait = StayReason.WAITING
 
         if reason := wait or self._reason_to_retry(failed, run, begins_pass=plan.begins_pass):
             return Stay(reason, plan.next_host)
         return plan.move
+
+    def _is_unproven(self, slot: Slot, run: RunRecord) -> bool:
+        return slot.namespec in self._record.unproven or is_arriving(slot, run)
 
     def _reason_to_ignore(self, failed: SlotOutcome, run: RunRecord) -> StayReason | None:
         """Return why the last failure of a program says nothing about the home, or None."""
@@ -588,7 +631,7 @@ class Moves:
             return StayReason.OLD_FAILURE
         if run.address not in (slot.home or ()):
             return StayReason.OUTSIDE_HOME
-        if not is_retried(slot, cause):
+        if not is_retried(slot, cause) and not is_arriving(slot, run):
             return StayReason.NOT_RETRIED
 
         # A rolling restart keeps the home. Only the retries after its failure may leave it.
@@ -596,7 +639,7 @@ class Moves:
             return StayReason.ROLLING_RESTART
 
         # A database may need long for its recovery. Only a new home must be ready in time.
-        if _only_misses_readiness(slot, run) and slot.namespec not in self._record.unproven:
+        if _only_misses_readiness(slot, run) and not self._is_unproven(slot, run):
             return StayReason.MAY_BE_SLOW
         return None
 
@@ -613,7 +656,7 @@ class Moves:
 
         # It has missed its readiness deadline directly after a move. It may only be slow, so it
         # tries each home once.
-        if status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
+        if status.reason is Reason.NOT_READY and self._is_unproven(slot, run):
             return StayReason.MAY_BE_SLOW if begins_pass else None
 
         # It has stayed UNHEALTHY for lack of a standby, and one may have become available.
@@ -651,19 +694,31 @@ class Moves:
         another pass. A program that is only unproven tries every other home once. Any other, such
         as a mailer that keeps crashing, must not take the healthy shop around the hosts.
         """
-        is_needed = failed.rule.required or self._has_no_working_service(failed)
+        departure = run.departure if is_arriving(failed, run) else None
+        is_needed = bool(departure) or failed.rule.required or self._has_no_working_service(failed)
         if not is_needed and failed.namespec not in self._record.unproven:
             return Stay(StayReason.NOT_NEEDED)
 
         home = self._homes.place_of(run.address)
+        record = self._record
+        failed_homes = self._homes.failed_homes()
+        cause = Cause(kind=CauseKind.HOME_FAILED, subject=failed.namespec, address=run.address)
+
+        if departure is not None:
+            cause = replace(cause, timestamp=departure.timestamp)
+            record = replace(record, fallback=self._homes.place_of(departure.address))
+
+            # The operator may have repaired the standbys since the last drain has failed.
+            if record.failed_at < departure.timestamp:
+                failed_homes = ()
+        elif self._has_worked_in_home(failed, is_needed=is_needed):
+            record = replace(record, fallback=home)
+
         record = replace(
-            self._record,
-            failed_homes=tuple(dict.fromkeys((*self._homes.failed_homes(), home))),
+            record,
+            failed_homes=tuple(dict.fromkeys((*failed_homes, home))),
             failed_at=self._cluster.timestamp,
         )
-        if self._has_worked_in_home(failed, is_needed=is_needed):
-            record = replace(record, fallback=home)
-        cause = Cause(kind=CauseKind.HOME_FAILED, subject=failed.namespec, address=run.address)
         move = Move(cause, record, awaits_slow_programs=bool(self._slow_programs(cause)))
 
         # The current pass has another home.
@@ -709,7 +764,7 @@ class Moves:
         """Return the failed program's host after a move, or '' if no home would be better."""
         # Forty workers fail together if their database is down, and one search will do for all.
         record = move.record
-        homes = move.cause.address, record.failed_homes, record.fallback
+        homes = move.cause.address, move.cause.timestamp, record.failed_homes, record.fallback
         key = failed.pool, failed.candidates, homes, is_needed
         if key not in self._next_hosts:
             self._next_hosts[key] = self._find_next_host(move, is_needed=is_needed)
@@ -886,7 +941,8 @@ class Moves:
             # A program that was started by hand after a drain may normally stay. It must not keep
             # the application there while the programs that the drain has stopped cannot start.
             drain = self._cluster.host(run.address).drain
-            if drain and slot.rule.has_failover and self._has_stranded_program(drain):
+            may_stay = not slot.rule.has_failover or run.address == slot.returned_to
+            if drain and not may_stay and self._has_stranded_program(drain):
                 causes.append(drain)
 
             cause = _cause_to_leave_host(self._cluster, self._application, slot, run)

@@ -20,6 +20,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.move_after import reason_to_wait
 from supvisors.core.reconciler.pauses import held_host
+from supvisors.core.reconciler.returns import departure_for
 from supvisors.domain.model import Distribution, StartingStrategy
 from supvisors.domain.runs import Defect, Phase
 
@@ -87,7 +88,7 @@ def obstacle(
         return Obstacle.FAILED
 
     # A drain leaves a program running if it fits nowhere else, but a start avoids that host.
-    if host.drain is not None and not _stays_when_drained(cluster, slot):
+    if host.drain is not None and not _stays_when_drained(cluster, slot, name):
         return Obstacle.DRAINED
     if slot.occupants and slot.partner_on(cluster.node(name)):
         return Obstacle.PARTNER
@@ -103,9 +104,11 @@ def obstacle(
     return None if host.accepts_starts else Obstacle.LATE
 
 
-def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
+def _stays_when_drained(cluster: Cluster, slot: Slot, name: str) -> bool:
     """Return whether a program may restart on a drained host, because the drain left it there."""
     run = slot.run
+    if name == slot.returned_to:
+        return True
 
     # `held_host` or the home of its application keeps it from any other drained host.
     if slot.desired.is_paused:
@@ -316,7 +319,7 @@ def host_for(
         return obstacle(cluster, slot, name, failed_hosts) is None
 
     names = eligible(cluster, application, slot, cause)
-    for name in _preferred_hosts(slot, cause):
+    for name in _preferred_hosts(application, slot, cause):
         if name in names and fits(name):
             return name
 
@@ -328,7 +331,7 @@ def host_for(
     if cause.kind is CauseKind.AUTORESTART and cause.address in names:
         return _host_of_autorestart(cluster, slot, cause, failed_hosts)
     if cause.kind is CauseKind.DRAIN:
-        return _drained_origin(cluster, slot, cause, failed_hosts)
+        return _drained_origin(cluster, application, slot, cause, failed_hosts)
     return None
 
 
@@ -364,11 +367,16 @@ def _host_of_manual_start(
     return name if obstacle(cluster, slot, name, failed_hosts) in ignored else None
 
 
-def _preferred_hosts(slot: Slot, cause: Cause) -> list[str]:
+def _preferred_hosts(application: Application, slot: Slot, cause: Cause) -> list[str]:
     """Return the hosts that take precedence over the starting strategy, the best first."""
     preferred = []
     if move := pending_move(slot):
         preferred.append(move.address)
+
+    # It cannot start on the host that the operator has named.
+    if cause.kind is CauseKind.MOVE and (departure := departure_for(application, slot, cause)):
+        preferred.append(departure.address)
+
     if slot.reserved_on:
         preferred.append(slot.reserved_on)
 
@@ -396,11 +404,19 @@ def _host_of_autorestart(
 
 
 def _drained_origin(
-    cluster: Cluster, slot: Slot, drain: Cause, failed_hosts: Collection[str]
+    cluster: Cluster,
+    application: Application,
+    slot: Slot,
+    drain: Cause,
+    failed_hosts: Collection[str],
 ) -> str | None:
-    """Return the drained host to which a program returns after failing everywhere else."""
-    name = drain.address
-    has_failed_elsewhere = failed_hosts and not slot.live_runs
-    if not has_failed_elsewhere or name not in slot.candidates or slot.home is not None:
+    """Return the drained host to which a program returns if no other is left, or None."""
+    # `homes.py` brings a colocated application back as a whole.
+    departure = departure_for(application, slot, drain)
+    if departure is None or departure.address not in slot.candidates or slot.home is not None:
         return None
-    return name if obstacle(cluster, slot, name, failed_hosts) is Obstacle.DRAINED else None
+
+    obstacles = {name: obstacle(cluster, slot, name, failed_hosts) for name in slot.candidates}
+    if Obstacle.LATE in obstacles.values():
+        return None
+    return departure.address if obstacles[departure.address] is Obstacle.DRAINED else None

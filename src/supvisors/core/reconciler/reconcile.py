@@ -21,6 +21,7 @@ from supvisors.core.reconciler import (
     halts,
     move_after,
     move_history,
+    returns,
     rolling_restarts,
     rounds,
     starts,
@@ -85,6 +86,7 @@ def _first_draft(cluster: Cluster, application: Application, slots: Iterable[Slo
     """Observe the slots, restrict them to the hosts that are open to them, and assess each."""
     observed = [observe(cluster, application, slot) for slot in slots]
     observed = move_after.with_excuses(cluster, observed)
+    observed = returns.with_returns(cluster, application, observed)
     draft = Draft(cluster, application)
 
     if not application.rule.is_colocated:

@@ -21,6 +21,7 @@ from supvisors.core.reconciler.move_after import with_times
 from supvisors.core.reconciler.observe import as_replaced, with_self_fence
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import pending_reserve
+from supvisors.core.reconciler.returns import next_departure
 from supvisors.domain.immutable import replace
 
 
@@ -85,6 +86,7 @@ def _with_new_run(
         is_retry=attempt.is_retry,
         probation_s=0 if slot.rule.wait_exit else attempt.cause.healthy_s,
         previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
+        departure=next_departure(cluster, application, slot, attempt.cause, host),
     )
     run = with_self_fence(cluster, slot, run, slot.wanted_self_fence_s)
 
