@@ -371,7 +371,7 @@ _ROWS: Final = (
                 "Move a host's managed programs to other hosts, and start no new ones on it.",
                 (_ADDRESS, _WAIT)),
     CommandSpec("examine_host", _OPERATE, "POST /addresses/{name}/examine",
-                "Make a host examine the executable, directory and user of its failover programs.",
+                "Make a host examine the files and the users of its failover programs.",
                 (_ADDRESS,), results.ExaminationBody,
                 details="Repeat the call until it is finished. A defect appears as a warning."),
     CommandSpec("undrain", _OPERATE, "POST /addresses/{name}/undrain",

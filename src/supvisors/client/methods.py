@@ -189,7 +189,7 @@ class CommandMethods:
         self._call("drain", name, wait, is_slow=wait)
 
     def examine_host(self, name: str) -> results.ExaminationBody:
-        """Make a host examine the executable, directory and user of its failover programs."""
+        """Make a host examine the files and the users of its failover programs."""
         return cast("results.ExaminationBody", self._call("examine_host", name))
 
     def undrain(self, name: str) -> None:

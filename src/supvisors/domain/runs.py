@@ -199,6 +199,8 @@ class Defect(StrEnum):
     DIRECTORY = "directory"
     #: The account of `user` is missing, or supervisord cannot switch to it.
     USER = "user"
+    #: The directory of a log file is missing, or supervisord cannot create the file there.
+    LOG = "log"
     #: The examination has timed out, as on a file system that hangs.
     TIMEOUT = "timeout"
 

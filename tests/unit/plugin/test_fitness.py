@@ -86,6 +86,31 @@ def test_examines_the_files_as_the_user_of_the_program(tmp_path: Path) -> None:
     assert host.begin() is (Defect.USER if os.getuid() else Defect.DIRECTORY)
 
 
+@pytest.mark.parametrize("option", ["stdout_logfile", "stderr_logfile"])
+def test_reports_a_log_directory_that_has_disappeared(tmp_path: Path, option: str) -> None:
+    (tmp_path / "logs").mkdir()
+    host = Host(tmp_path, f"command = sleep 1\n{option} = %(here)s/logs/web.log")
+    assert host.begin() is Defect.NONE
+    assert not list((tmp_path / "logs").iterdir())
+
+    (tmp_path / "logs").rmdir()
+    assert host.poll(PERIOD_S) is Defect.LOG
+
+
+@pytest.mark.parametrize(
+    "log", ["AUTO", "NONE", "syslog", "/dev/null", "/dev/stdout", "/dev/fd/1", "%(here)s/link"]
+)
+def test_accepts_a_log_that_is_no_ordinary_file(tmp_path: Path, log: str) -> None:
+    (tmp_path / "link").symlink_to("/dev/stdout")
+    assert Host(tmp_path, f"command = sleep 1\nstdout_logfile = {log}").begin() is Defect.NONE
+
+
+def test_examines_the_logs_as_the_user_of_supervisord(tmp_path: Path) -> None:
+    (tmp_path / "private").mkdir(mode=0o700)
+    options = "command = /bin/sleep 1\nuser = nobody\nstdout_logfile = %(here)s/private/web.log"
+    assert Host(tmp_path, options).begin() is (Defect.USER if os.getuid() else Defect.NONE)
+
+
 def test_finds_a_repair_within_seconds_and_a_new_defect_within_minutes(tmp_path: Path) -> None:
     host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/release")
     assert host.begin() is Defect.DIRECTORY

@@ -39,8 +39,13 @@ DEFECT_TEXTS: Final = {
         "its user is missing, or supervisord cannot switch to it",
         "create the account that its option 'user' names, and run supervisord as root",
     ),
+    Defect.LOG: (
+        "its log directory is missing or cannot be written",
+        "create the directories of its options 'stdout_logfile' and 'stderr_logfile', and let "
+        "supervisord write there",
+    ),
     Defect.TIMEOUT: (
-        "its executable, directory or user could not be examined in time",
+        "its executable, directories or user could not be examined in time",
         "check for a file system or a user database that hangs",
     ),
 }

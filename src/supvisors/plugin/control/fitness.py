@@ -38,7 +38,7 @@ FRESH_S: Final = 1
 
 #: The child writes the index of each program's result. A byte that it has not reached is 0.
 _RESULTS: Final = (None, *Defect)
-_MISSING_FILES: Final = (Defect.EXECUTABLE, Defect.DIRECTORY)
+_MISSING_FILES: Final = (Defect.EXECUTABLE, Defect.DIRECTORY, Defect.LOG)
 
 
 class Fitness:
@@ -224,7 +224,22 @@ def _examine(process: Subprocess) -> Defect:
         return Defect.USER
     except ValueError:  # a path has a null character
         return Defect.EXECUTABLE
+
+    # supervisord opens the logs itself. Only a file is a string, unlike NONE and a pending AUTO.
+    logs = (config.stdout_logfile, config.stderr_logfile)
+    if not all(_has_log_directory(each) for each in logs if isinstance(each, str)):
+        return Defect.LOG
     return Defect.NONE
+
+
+def _has_log_directory(path: str) -> bool:
+    # In a container, the log is often /dev/stdout. The child has closed that descriptor.
+    target = os.path.realpath(path)
+    if target.startswith("/proc/") or os.path.exists(target):
+        return True
+
+    directory = os.path.dirname(target)
+    return os.path.isdir(directory) and os.access(directory, os.W_OK | os.X_OK)
 
 
 def _may_execute(path: str) -> bool:
