@@ -779,6 +779,8 @@ class RereadBody(TypedDict):
     not work now. `notes` lists changes that need a manual step. `rules` has the host's rule
     options, `definitions` the old and the new digest of each changed group, and `digest` that of
     all files. `within` is the longest `within` of the checks in these groups' sections, or 0.
+    `defects` names the replaced and added processes whose new definition would probably fail to
+    start, each with the reason: `executable`, `directory`, `user`, `log` or `timeout`.
     """
 
     added: list[str]
@@ -794,6 +796,7 @@ class RereadBody(TypedDict):
     definitions: dict[str, list[str]]
     digest: str
     within: int
+    defects: dict[str, str]
 
 
 class PreviewBody(TypedDict):

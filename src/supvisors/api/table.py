@@ -418,7 +418,7 @@ _ROWS: Final = (
     CommandSpec("reread_configuration", _ADMIN, "POST /addresses/{name}/reread",
                 "Reread a supervisord's configuration, and return the changes without applying "
                 "them.",
-                (_ADDRESS,), results.RereadBody, routing=Routing.NAMED_HOST),
+                (_ADDRESS,), results.RereadBody, is_slow=True, routing=Routing.NAMED_HOST),
     CommandSpec("get_failure_output", _VIEW, "GET /addresses/{name}/failure-output",
                 "Return the last output of the program that has failed a deployment on a host.",
                 (_ADDRESS,), str, routing=Routing.NAMED_HOST),

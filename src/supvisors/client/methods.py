@@ -254,7 +254,7 @@ class CommandMethods:
 
     def reread_configuration(self, name: str) -> results.RereadBody:
         """Reread a supervisord's configuration, and return the changes without applying them."""
-        return cast("results.RereadBody", self._call("reread_configuration", name))
+        return cast("results.RereadBody", self._call("reread_configuration", name, is_slow=True))
 
     def get_failure_output(self, name: str) -> str:
         """Return the last output of the program that has failed a deployment on a host."""

@@ -252,6 +252,8 @@ LOADED_ENTRIES_MAX: Final = 32
 ENDED_RUNS_MAX: Final = 20
 #: How long a supervisord has to acknowledge a command, from when its agent has sent it.
 COMMAND_TIMEOUT_S: Final = 5
+#: An examination for a `Defect` that takes longer has met a file system that hangs.
+EXAMINATION_TIMEOUT_S: Final = 10
 #: The longest `self_fence`.
 SELF_FENCE_MAX_S: Final = 3600
 #: The master waits for this multiple of `self_fence`, because clocks drift and a kill takes time.

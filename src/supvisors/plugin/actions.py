@@ -35,11 +35,13 @@ from supvisors.plugin.config.config_hook import (
 )
 from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
+from supvisors.plugin.control.fitness import ReleaseExamination
 from supvisors.plugin.control.notify_socket import VARIABLES
 from supvisors.plugin.control.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.logs.log_reading import LogPiece
 from supvisors.plugin.update.group_update import GroupUpdate
+from supvisors.plugin.update.reading import new_definitions
 from supvisors.supervision.pid_table import start_time
 from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
@@ -74,6 +76,9 @@ class SupervisorActions:
         self._rpc = SupervisorNamespaceRPCInterface(supervisord)
         self._soon = soon
         self._configure_probes = handle_probe
+        self._update = update
+        #: The examination of the definitions that the last `reread` has found.
+        self._release = ReleaseExamination(supervisord.options, {})
         #: (namespec, channel) -> the offset and file ID of the log's end before the agent's last
         #: start command.
         self._run_log_positions: dict[tuple[str, str], tuple[int, int]] = {}
@@ -93,7 +98,8 @@ class SupervisorActions:
             "restart": self._restart,
             "shutdown": self._shutdown,
             "answer_probes": self._handle_probe_request,
-            "reread": lambda argument="": json.dumps(update.reread(is_preview=bool(argument))),
+            "reread": self._reread,
+            "release_defects": lambda: json.dumps(self._release.defects()),
             "deploy": lambda argument: update.perform(StepCommand.decode(argument)).encode(),
             "failure_output": lambda: json.dumps(update.failure_output()),
         }
@@ -331,6 +337,16 @@ class SupervisorActions:
             hooks, execution_from_json(execution), has_worked=has_worked
         )
         return None if delay_s is None else str(delay_s)
+
+    def _reread(self, argument: str = "") -> str:
+        """Return what an update would change, and begin to examine its new definitions."""
+        found = self._update.reread(is_preview=bool(argument))
+        groups = {*found["added"], *found["changed"]}
+        configs = new_definitions(self._supervisord, self._runs, groups)
+
+        self._release.cancel()
+        self._release = ReleaseExamination(self._supervisord.options, configs)
+        return json.dumps(found)
 
     def _restart(self) -> None:
         self._set_mood(SupervisorStates.RESTARTING)

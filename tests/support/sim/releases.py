@@ -229,7 +229,9 @@ class DeployingSupervisord(Supervisord):
             return LocalResult(request.call_id, "FAILED", "supervisord has died")
         try:
             if request.action == "reread":
-                result = json.dumps({**self._update.reread(), "notes": [], "within": 0})
+                result = json.dumps(
+                    {**self._update.reread(), "notes": [], "within": 0, "defects": {}}
+                )
             else:
                 result = self._deploy(StepCommand.decode(request.argument))
         except RPCError as error:

@@ -12,8 +12,14 @@ from supervisor import events
 from supervisor.options import ServerOptions
 from supervisor.supervisord import Supervisor
 
-from supvisors.domain.runs import Defect, GroupRule, Instruction, Instructions
-from supvisors.plugin.control.fitness import PERIOD_S, TIMEOUT_S, Fitness
+from supvisors.domain.runs import (
+    EXAMINATION_TIMEOUT_S,
+    Defect,
+    GroupRule,
+    Instruction,
+    Instructions,
+)
+from supvisors.plugin.control.fitness import PERIOD_S, Fitness
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -164,4 +170,4 @@ def test_examination_that_hangs_blocks_nothing_and_is_reported(
         time.sleep(0.005)
 
     assert not host.fitness.refresh()
-    assert host.poll(TIMEOUT_S) is Defect.TIMEOUT
+    assert host.poll(EXAMINATION_TIMEOUT_S) is Defect.TIMEOUT

@@ -84,7 +84,8 @@ class LocalActions:
         arguments = _arguments(call)
 
         def do(name: str) -> Awaitable[DoneFrame]:
-            return self._supervisord.do(name, **arguments)
+            # The queries that follow a maintenance action have no arguments and no deadline.
+            return self._supervisord.do(name, **(arguments if name == call.action else {}))
 
         is_maintenance = call.action in get_args(MaintenanceAction)
         try:

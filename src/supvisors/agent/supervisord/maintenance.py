@@ -35,6 +35,7 @@ _VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
 _STDERR_LENGTH_MAX: Final = 300
 #: A rejected update names at most this many options.
 _PROBLEMS_MAX: Final = 3
+_DEFECTS_POLL_S: Final = 0.05
 
 #: Sends an action and its keyword arguments to the plugin in supervisord.
 CallPlugin = Callable[..., Awaitable[DoneFrame]]
@@ -81,6 +82,11 @@ class HostMaintenance:
         problems = [*check_errors(chain(*checks.values())), *ignored_options(unread, written)]
         if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
+
+        examined = await _release_defects(do)
+        if examined.fault:
+            return examined
+        read["defects"] = json.loads(examined.result)
         return _result(self._reread_result(read, written, checks))
 
     def _reread_result(
@@ -117,6 +123,15 @@ class HostMaintenance:
         return msgspec.convert(
             {**read, "notes": notes, "rules": rules, "within": within_s}, RereadBody
         )
+
+
+async def _release_defects(do: CallPlugin) -> DoneFrame:
+    """Wait for the examination that a `reread` has begun. The plugin ends it at its timeout."""
+    while True:
+        done = await do("release_defects")
+        if done.fault or json.loads(done.result) is not None:
+            return done
+        await asyncio.sleep(_DEFECTS_POLL_S)
 
 
 def _listed_problems(problems: list[ConfigProblem]) -> str:

@@ -22,11 +22,19 @@ from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
-from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, ProcessCause, RunCommand
+from supvisors.domain.runs import (
+    BY_NOTHING,
+    COMMAND_TIMEOUT_S,
+    EXAMINATION_TIMEOUT_S,
+    ProcessCause,
+    RunCommand,
+)
 
 TIMEOUT_S: Final = COMMAND_TIMEOUT_S
 #: The timeout for a configuration check, which runs in a separate process.
 CHECK_TIMEOUT_S: Final = 30
+#: The timeout for a reread, which includes an examination of the new definitions.
+REREAD_TIMEOUT_S: Final = TIMEOUT_S + EXAMINATION_TIMEOUT_S
 #: The delay before a retry, after a `not_yet` rejection or without a response.
 RETRY_S: Final = 0.5
 #: With this many pending calls, retries slow down. The responses are probably late rather than

@@ -15,7 +15,7 @@ from supvisors.core import rejections
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
+from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, REREAD_TIMEOUT_S, TIMEOUT_S
 from supvisors.core.explain.texts import process_cause
 from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.requests import (
@@ -40,6 +40,9 @@ CONFIRM_RULES_S: Final = 5.0
 
 #: The requests that only write desired state, so that two of them have the effect of one.
 _REPEATABLE: Final = frozenset(CauseKind)
+
+#: The timeouts of the queries for which a host runs a child process.
+_SLOW_QUERIES_S: Final = {"check": CHECK_TIMEOUT_S, "reread": REREAD_TIMEOUT_S}
 
 _Done = Callable[[CallResult], None]
 #: The records that the master has written for a request.
@@ -350,14 +353,13 @@ class RequestForwarder:
             return
 
         on_response = partial(self._respond, query.request)
-        patience_s = CHECK_TIMEOUT_S if query.action == "check" else TIMEOUT_S
         self._calls.call(
             address,
             query.action,
             query.namespec,
             query.argument,
             on_response,
-            patience_s=patience_s,
+            patience_s=_SLOW_QUERIES_S.get(query.action, TIMEOUT_S),
         )
 
     # --- calls of peers --------------------------------------------------------------------

@@ -1,7 +1,8 @@
 """Examines whether this host could start its programs with `failover`, before it has to.
 
 A child process accesses the files and the user database, either of which may hang. The results
-reach the directors in the reports of the programs, and name no path.
+reach the directors in the reports of the programs, and name no path. `ReleaseExamination` does the
+same for the definitions that an update would load.
 """
 
 from __future__ import annotations
@@ -11,15 +12,16 @@ import mmap
 import os
 import pwd
 import signal
-from collections.abc import Callable, Iterator
+import time
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from supervisor import events
-from supervisor.options import ProcessException
+from supervisor.options import ProcessConfig, ProcessException, ServerOptions
 from supervisor.process import Subprocess
 
-from supvisors.domain.runs import Defect, GroupRule
+from supvisors.domain.runs import EXAMINATION_TIMEOUT_S, Defect, GroupRule
 from supvisors.plugin.config.rule_sections import sections_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
@@ -31,8 +33,6 @@ if TYPE_CHECKING:
 
 #: The pause between two examinations. While a program is unfit, every tick of 5 s begins one.
 PERIOD_S: Final = 180
-#: An examination that takes longer has met a file system that hangs.
-TIMEOUT_S: Final = 10
 #: The result of a requested examination is kept for this long, for the caller that polls for it.
 FRESH_S: Final = 1
 
@@ -137,14 +137,14 @@ class Fitness:
         self._results = mmap.mmap(-1, len(processes))
         self._child.start(functools.partial(_examine_all, list(processes.values()), self._results))
 
-    def _failover_processes(self, supervisord: Supervisor) -> Iterator[tuple[str, Subprocess]]:
+    def _failover_processes(self, supervisord: Supervisor) -> Iterator[tuple[str, ProcessConfig]]:
         for name, group in supervisord.process_groups.items():
             if sections_of(group.config) or self._tracker.conditions.has_failover(name):
-                yield from ((f"{name}:{key}", each) for key, each in group.processes.items())
+                yield from ((f"{name}:{key}", each.config) for key, each in group.processes.items())
 
     def _check_timeout(self) -> bool:
         """Return whether the child has timed out. No other is started before it has exited."""
-        if self._now_s() < self._began_s + TIMEOUT_S:
+        if self._now_s() < self._began_s + EXAMINATION_TIMEOUT_S:
             return False
 
         # Another examination would hang too, so it is left to `poll`.
@@ -193,21 +193,57 @@ class Fitness:
         return False
 
 
+class ReleaseExamination:
+    """One examination of the definitions that an update would load. It begins at once.
+
+    Args:
+        configs: the new definitions, by namespec.
+    """
+
+    def __init__(self, options: ServerOptions, configs: Mapping[str, ProcessConfig]) -> None:
+        self._examined = list(configs)
+        self._deadline_s = time.monotonic() + EXAMINATION_TIMEOUT_S
+        self._child = ChildProcess(lambda _code: None)
+        self._child.attach(options)
+        if configs:
+            self._results = mmap.mmap(-1, len(configs))
+            self._child.start(functools.partial(_examine_all, [*configs.values()], self._results))
+
+    def defects(self) -> dict[str, Defect] | None:
+        """Return the findings by namespec, or None while the examination is in progress."""
+        if self._child.pid and time.monotonic() < self._deadline_s:
+            return None
+        self.cancel()
+
+        defects = {}
+        for index, namespec in enumerate(self._examined):
+            found = _RESULTS[self._results[index]]
+            if found is None:  # the child hung at an earlier program
+                defects[namespec] = Defect.TIMEOUT
+            elif found is not Defect.NONE:
+                defects[namespec] = found
+        return defects
+
+    def cancel(self) -> None:
+        """Kill the child without waiting for it."""
+        self._child.kill()
+
+
 # --- in the child --------------------------------------------------------------------------
 
 
-def _examine_all(processes: list[Subprocess], results: mmap.mmap) -> None:
+def _examine_all(configs: list[ProcessConfig], results: mmap.mmap) -> None:
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    for index, process in enumerate(processes):
+    signal.alarm(EXAMINATION_TIMEOUT_S)  # the agent may have died, and no longer polls
+    for index, config in enumerate(configs):
         results[index] = _RESULTS.index(Defect.TIMEOUT)  # this remains if the next call hangs
-        results[index] = _RESULTS.index(_examine(process))
+        results[index] = _RESULTS.index(_examine(config))
 
 
-def _examine(process: Subprocess) -> Defect:
+def _examine(config: ProcessConfig) -> Defect:
     """Take the steps of Supervisor's spawn, and return the first that would fail."""
-    config = process.config
     try:
-        executable, _ = process.get_execv_args()
+        executable, _ = Subprocess(config).get_execv_args()
     except (ProcessException, ValueError):
         executable = ""
 

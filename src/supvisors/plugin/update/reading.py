@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 import supervisor.options
-from supervisor.options import ProcessGroupConfig
+from supervisor.options import ProcessConfig, ProcessGroupConfig
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
@@ -152,6 +152,20 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
         "digest": reading.digest,
         **reading.facts,
     }
+
+
+def new_definitions(
+    supervisord: Supervisor, runs: RunControl, groups: Collection[str]
+) -> dict[str, ProcessConfig]:
+    """Return, by namespec, what the last reread would replace or add in some groups."""
+    found: dict[str, ProcessConfig] = {}
+    for group in supervisord.options.process_group_configs:
+        if group.name not in groups:
+            continue
+        change = GroupChange(supervisord, runs, group.name, group)
+        kept = {hooks.name for hooks in set(hooks_in(change.group)).difference(change.outdated)}
+        found |= {f"{group.name}:{n}": each for n, each in change.configs.items() if n not in kept}
+    return found
 
 
 def reported_digest(group: ProcessGroupConfig | None) -> str:
