@@ -22,7 +22,6 @@ from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.supervision import run_directory
 
-TAP_VARIABLE = "SUPVISORS_TAP"
 EXIT_REFUSED = 3
 EXIT_ERROR = 70
 #: Not an exit status: the process re-executes itself, regardless of the `autorestart` option.
@@ -32,7 +31,7 @@ _RESTART = -1
 def main() -> int:
     """Run the agent until it stops, and return its exit status."""
     log = Log()
-    tap = os.environ.get(TAP_VARIABLE)
+    tap = os.environ.get(run_directory.TAP_VARIABLE)
     if not tap:
         log.write(
             "critical",

@@ -21,6 +21,8 @@ from collections.abc import Iterator
 from typing import Final
 
 SOCKET_NAME: Final = "tap.sock"
+#: Passes the path of that socket to the agent.
+TAP_VARIABLE: Final = "SUPVISORS_TAP"
 #: The file in which the agent stores its position in the tap's records.
 CURSOR_NAME: Final = "cursor"
 #: The content of that file: supervisord's boot identity and a record number.

@@ -28,8 +28,8 @@ from supvisors.cli.setup.interpreter_search import (
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.files.installation import classic_conflict, source_arguments
-from supvisors.plugin.config.config_hook import TAP_VARIABLE
 from supvisors.supervision import pid_table_files
+from supvisors.supervision.run_directory import TAP_VARIABLE
 
 TIMEOUT_S = 30
 SUPERVISOR_MIN: Final = (4, 2, 5)

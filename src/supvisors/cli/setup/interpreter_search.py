@@ -28,9 +28,10 @@ from supvisors.cli.setup.owner import Owner
 from supvisors.client.conf_file import search_paths
 from supvisors.files.exposure import exposed
 from supvisors.files.reading import read_end
-from supvisors.plugin.config.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
+from supvisors.plugin.config.config_hook import INTERPRETER_VARIABLES
 from supvisors.supervision.pid_table import boot_ns, start_time
 from supvisors.supervision.process_tree import all_pids, is_file_helper
+from supvisors.supervision.run_directory import TAP_VARIABLE
 
 #: In systemd's order of precedence.
 UNIT_DIRECTORIES = (

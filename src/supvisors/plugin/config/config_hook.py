@@ -40,6 +40,7 @@ from supvisors.supervision.run_directory import (
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,
     SOCKET_NAME,
+    TAP_VARIABLE,
 )
 from supvisors.supervision.state_dir import default_state_dir
 from supvisors.text.expansion import ExpansionError, expand
@@ -60,7 +61,6 @@ HTTP_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_li
 HOOK_PREFIX = "supvisors_hook:"
 CHECK_PREFIX = "supvisors_check:"
 FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
-TAP_VARIABLE = "SUPVISORS_TAP"
 #: Prefixes of the variables that change which code an interpreter loads, and how it runs.
 INTERPRETER_VARIABLES = ("PYTHON", "__PYVENV_LAUNCHER__", "LD_")
 

@@ -13,8 +13,11 @@ from typing import Final
 from supervisor.options import ProcessGroupConfig, ServerOptions
 
 from supvisors.plugin.config.rule_sections import rule_values
+from supvisors.supervision.run_directory import CONTROL_SOCKET_VARIABLE, TAP_VARIABLE
 
 DIGEST_LENGTH: Final = 16
+#: The socket paths of the agent and the HTTP server, which each supervisord chooses at random.
+_SOCKET_VARIABLES: Final = (TAP_VARIABLE, CONTROL_SOCKET_VARIABLE)
 
 
 def attach_digests(options: ServerOptions, groups: Iterable[ProcessGroupConfig]) -> None:
@@ -44,11 +47,11 @@ def is_same(one: ProcessGroupConfig | None, other: ProcessGroupConfig | None) ->
 
 
 def _canonical(value: object) -> object:
-    """Return the content of a configuration object in a form that is equal on every reread."""
+    """Return the content of a configuration object in a form that is equal after every reboot."""
     if isinstance(value, list):
         return sorted(ascii(_canonical(each)) for each in value)
     if isinstance(value, dict):
-        return sorted(value.items())
+        return sorted(item for item in value.items() if item[0] not in _SOCKET_VARIABLES)
     if isinstance(value, type) or callable(value):
         return getattr(value, "__qualname__", type(value).__qualname__)
     if not hasattr(value, "__dict__"):

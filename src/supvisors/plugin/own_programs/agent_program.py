@@ -18,11 +18,12 @@ from supervisor.process import Subprocess
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import ProcessStates, getProcessStateDescription
 
-from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE
+from supvisors.plugin.config.config_hook import PATHS
 from supvisors.plugin.control.process_hooks import spawn_error_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_programs.http_program import is_http_server
 from supvisors.plugin.own_programs.own_program import STABLE_S, OwnProgram
+from supvisors.supervision.run_directory import TAP_VARIABLE
 
 if TYPE_CHECKING:
     from supervisor.supervisord import Supervisor

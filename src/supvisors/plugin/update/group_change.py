@@ -11,13 +11,14 @@ from supervisor import events
 from supervisor.options import ProcessConfig, ProcessGroupConfig
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_REVERSAL, BY_UPDATE, Phase, StartMode
-from supvisors.plugin.config.config_hook import PATHS, TAP_VARIABLE
+from supvisors.plugin.config.config_hook import PATHS
 from supvisors.plugin.config.rule_sections import check_commands_of, checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.control.stop_order import application_order, next_to_stop
 from supvisors.plugin.own_programs.agent_program import is_own_program
+from supvisors.supervision.run_directory import TAP_VARIABLE
 from supvisors.supervision.runs.tracker import REPLACED_BY_UPDATE
 
 if TYPE_CHECKING:
