@@ -17,6 +17,7 @@ from tests.support.sim.deployment_scenarios import (
     split_pair,
     together,
 )
+from tests.support.sim.releases import Version
 from tests.support.sim.runs import WORLDS, run_world
 from tests.support.sim.workload import Program
 from tests.support.sim.world import World
@@ -48,6 +49,12 @@ def serving(world: World) -> list[str]:
 
 def reported(world: World) -> list[str]:
     return [host for host, state in world.history.host_states.items() if state.is_reported]
+
+
+def outdated_warnings(world: World) -> list[str]:
+    alpha = world.hosts["alpha"].agent
+    assert alpha is not None
+    return [each.title for each in alpha.view.notices if each.code == "host_outdated"]
 
 
 def cancel_after_the_failover(world: World) -> None:
@@ -111,28 +118,41 @@ def test_new_master_completes_the_reversal_and_reports_the_host_that_boots_into_
 
 
 def test_application_fails_over_with_the_old_release_when_the_host_under_test_dies() -> None:
-    world = play(Script(StepState.TESTING, fault("lose power", "beta"), healed_s=35.0), SUCCEEDED)
-    failover = next(run for run in world.history.runs if run.host == "gamma")
-    load = next(each for each in world.history.loads if (each.host, each.release) == ("gamma", 2))
-    assert failover.passed_s < load.at_s
+    world = play(Script(StepState.TESTING, fault("lose power", "beta"), healed_s=35.0), REVERTED)
+    assert {load.host for load in world.history.loads if load.release == 2} == {"beta"}
     assert serving(world) == ["gamma"]
 
 
-def test_standbys_wait_for_an_active_host_whose_agent_is_silent() -> None:
+def test_standby_that_has_booted_with_a_release_is_outdated_after_its_reversal() -> None:
+    def boot_with_the_release() -> None:
+        world.hosts["gamma"].files.written = Version(2, "cannot start", "options-2")
+        fault("lose power", "gamma", 2.0)(world)
+
+    world = Script(defect="cannot start", begins_s=25.0, healed_s=1.0).world()
+    world.scheduler.schedule(8.0, boot_with_the_release)
+    world.scheduler.schedule(40.0, lambda: outdated.extend(outdated_warnings(world)))
+    outdated: list[str] = []
+    run_world(world)
+
+    assert outdated == ["gamma has loaded the release of blog that update 1 reverted"]
+
+
+@pytest.mark.parametrize("state", [StepState.PENDING, StepState.TESTING])
+def test_standbys_wait_for_an_active_host_whose_agent_is_silent(state: StepState) -> None:
     event = fault("kill agent", "beta", 90.0)
-    world = play(Script(StepState.TESTING, event, "crashes soon", healed_s=75.0), REVERTED)
+    world = play(Script(state, event, "crashes soon", healed_s=75.0), REVERTED)
     assert {load.host for load in world.history.loads if load.release == 2} == {"beta"}
 
 
 def test_host_that_was_cut_off_and_has_reverted_is_reported_after_the_success() -> None:
     event = together(fault("cut off", "beta"), crash)
-    world = play(Script(StepState.TESTING, event, healed_s=35.0), SUCCEEDED)
+    world = play(Script(StepState.PASSED, event, healed_s=35.0), SUCCEEDED)
     assert releases(world) == [2, 1, 2]
     assert reported(world) == ["beta"]
 
 
 def test_host_that_was_cut_off_keeps_the_release_after_the_success() -> None:
-    world = play(Script(StepState.TESTING, fault("cut off", "beta"), healed_s=35.0), SUCCEEDED)
+    world = play(Script(StepState.PASSED, fault("cut off", "beta"), healed_s=35.0), SUCCEEDED)
     assert world.history.deployments[0].skipped == ("beta",)
     assert releases(world) == [2, 2, 2]
     assert reported(world) == []

@@ -781,6 +781,8 @@ class RereadBody(TypedDict):
     all files. `within` is the longest `within` of the checks in these groups' sections, or 0.
     `defects` names the replaced and added processes whose new definition would probably fail to
     start, each with the reason: `executable`, `directory`, `user`, `log` or `timeout`.
+    `autostarts` are those of `new` that have `autostart`, and `dropped` the processes that the
+    files no longer define.
     """
 
     added: list[str]
@@ -789,6 +791,8 @@ class RereadBody(TypedDict):
     restarts: list[str]
     stops: list[str]
     new: list[str]
+    autostarts: list[str]
+    dropped: list[str]
     rechecks: list[str]
     failing: list[str]
     rules: str
@@ -806,13 +810,15 @@ class PreviewBody(TypedDict):
     it was not asked. `rules` describes the changes of the rules. `digest` identifies all files.
     `running` is the number of a deployment that has not ended, or 0. `relation` is then `attaches`
     if that one has the same files, `replaces` if it has failed or is waiting, and `conflicts` if it
-    is making progress. Otherwise it is `follows`.
+    is making progress. Otherwise it is `follows`. `refusals` has the reasons for which the
+    deployment would not begin, such as a working program that could not start again.
     """
 
     hosts: dict[str, RereadBody]
     problems: dict[str, str]
     skipped: dict[str, str]
     rules: list[str]
+    refusals: list[str]
     digest: str
     running: int
     relation: str

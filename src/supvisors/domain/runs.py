@@ -205,6 +205,10 @@ class Defect(StrEnum):
     TIMEOUT = "timeout"
 
 
+#: The defects that an init job may remove.
+MISSING_FILES: Final = (Defect.EXECUTABLE, Defect.DIRECTORY, Defect.LOG)
+
+
 class HealthState(IntEnum):
     """The result of the health checks of one process on one host."""
 

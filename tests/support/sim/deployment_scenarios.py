@@ -12,7 +12,6 @@ from typing import Final
 
 from supvisors.core.deployment.deployments import Deployments
 from supvisors.core.deployment.machine import DeploymentRecords
-from supvisors.core.deployment.observer import ProgramObserver
 from supvisors.core.deployment.standbys import Standbys
 from supvisors.domain.deployments import DeploymentState, StepState
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy
@@ -154,11 +153,6 @@ DEPLOYMENT_PATCHES: Final = {
         "deployment/wrong-rules",
         _BAD,
         (Deployments, "_revert_rules", _do_nothing),
-    ),
-    "goes-on-without-the-active-host": (
-        "deployment/bad-release-succeeded",
-        Script(StepState.TESTING, fault("kill agent", "beta", 90.0), "crashes soon", healed_s=75.0),
-        (ProgramObserver, "held_by", _do_nothing),
     ),
     "marks-no-outdated-host": (
         "deployment/unreported",

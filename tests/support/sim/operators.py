@@ -264,6 +264,9 @@ class Operators:
         """Continue a call as `agent/serving/command_runner.py` does."""
         try:
             step = handle(_context(agent))
+            if isinstance(step, handlers.Checked):
+                step.check()
+                step = step.command
         except handlers.CommandRejectedError:
             return
         if isinstance(step, handlers.Deferred):

@@ -35,7 +35,7 @@ def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def preview(hosts: dict[str, Any], **fields: Any) -> dict[str, Any]:
     usual = {"problems": {}, "skipped": {}, "rules": [], "digest": "d", "running": 0}
-    return {"hosts": hosts, "relation": "follows", **usual, **fields}
+    return {"hosts": hosts, "relation": "follows", "refusals": [], **usual, **fields}
 
 
 def step(host: str, state: str, detail: str = "", failure: str = "") -> dict[str, str]:

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from supvisors.agent.handlers.context import (
+    Checked,
     CommandContext,
     CommandRejectedError,
     Computation,
@@ -34,6 +35,7 @@ from supvisors.api.table import API_VERSION, SPECS, XMLRPC_TYPES
 __all__ = [
     "API_VERSION",
     "COMMANDS",
+    "Checked",
     "CommandContext",
     "CommandRejectedError",
     "Computation",

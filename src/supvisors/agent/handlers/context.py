@@ -99,6 +99,8 @@ class CheckedRules:
         deleted: for an update, the groups that the directors' files no longer define.
         changed_groups: for an update, the groups whose rule options change.
         previous_sections: for an update, an entry of `Deployment.previous_rules`.
+        interim: if an update changes a placement, the rules that apply until it has succeeded.
+        final_sections: for such an update, `Deployment.final_rules`.
     """
 
     record: RulesRecord
@@ -111,6 +113,8 @@ class CheckedRules:
     deleted: frozenset[str] = frozenset()
     changed_groups: tuple[str, ...] = ()
     previous_sections: str = ""
+    interim: RulesRecord | None = None
+    final_sections: str = ""
 
 
 class RulesChecker(Protocol):
@@ -282,7 +286,8 @@ class Survey(Generic[_Result_co]):
 
     queries: Mapping[str, Callable[[RequestId], RemoteQuery]]
     proceed: Callable[
-        [CommandContext, Mapping[str, str], Mapping[str, str]], _Result_co | Deferred[_Result_co]
+        [CommandContext, Mapping[str, str], Mapping[str, str]],
+        _Result_co | Deferred[_Result_co] | Computation[_Result_co] | Checked[_Result_co],
     ]
 
 
@@ -314,3 +319,15 @@ class Computation(Generic[_Result_co]):
 
     work: Callable[[], _Result_co]
     name: str = "dry run"
+
+
+@dataclass(frozen=True, slots=True)
+class Checked(Generic[_Result_co]):
+    """Returned by a command handler to send a command only after a slow check has passed.
+
+    Attributes:
+        check: like `Computation.work`. It raises `CommandRejectedError` to reject the command.
+    """
+
+    check: Callable[[], None]
+    command: Deferred[_Result_co]

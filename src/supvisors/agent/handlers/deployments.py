@@ -13,14 +13,17 @@ import msgspec
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import (
+    Checked,
     CheckedRules,
     CommandContext,
     CommandRejectedError,
+    Computation,
     Deferred,
     Survey,
 )
 from supvisors.agent.handlers.remote import checked
 from supvisors.agent.handlers.rules_update import check_sections, describe_rules
+from supvisors.agent.handlers.update_check import Findings, UpdateCheck
 from supvisors.api.results import (
     DeploymentBody,
     DeploymentsPart,
@@ -71,21 +74,29 @@ class _Readings:
 def preview_deployment(context: CommandContext, hosts: str, without: str) -> Survey[PreviewBody]:
     """Make the hosts reread their files, and return what a deployment would change."""
 
-    def describe(context: CommandContext, readings: _Readings) -> PreviewBody:
+    def describe(context: CommandContext, readings: _Readings) -> Computation[PreviewBody]:
         latest = _latest(context)
         relation = relation_to(latest, readings.steps)
         rules = None if readings.problems else _check_rules(context, readings)
         running = latest.deployment.number if latest and relation is not Relation.FOLLOWS else 0
 
-        return PreviewBody(
-            hosts=readings.results,
-            problems=readings.problems,
-            skipped=readings.skipped,
-            rules=describe_rules(context, rules) if rules is not None else [],
-            digest=readings.digest,
-            running=running,
-            relation=relation.value,
-        )
+        def work() -> PreviewBody:
+            findings = _check_update(context, readings, rules)
+            for host, warnings in findings.warnings.items():
+                readings.results[host]["notes"] += (f"warning: {each}" for each in warnings)
+
+            return PreviewBody(
+                hosts=readings.results,
+                problems=readings.problems,
+                skipped=readings.skipped,
+                rules=describe_rules(context, rules) if rules is not None else [],
+                refusals=findings.refusals,
+                digest=readings.digest,
+                running=running,
+                relation=relation.value,
+            )
+
+        return Computation(work)
 
     return _read_files(context, hosts, without, describe, is_preview=True)
 
@@ -106,7 +117,7 @@ def begin_deployment(
     _check_range("healthy_time", healthy_time, 0)
     lookup.check_master(context.view)
 
-    def submit(context: CommandContext, readings: _Readings) -> Deferred[int]:
+    def submit(context: CommandContext, readings: _Readings) -> Checked[int]:
         if readings.problems:
             host, problem = next(iter(readings.problems.items()))
             raise CommandRejectedError("FAILED", f"nothing was updated. On {host}: {problem}")
@@ -125,17 +136,36 @@ def begin_deployment(
             healthy_time_s=healthy_time,
             reverts=revert,
             previous_rules=(rules.previous_sections,) if rules is not None else (),
+            final_rules=rules.final_sections if rules is not None else "",
         )
         request = Request(
             "begin_deployment",
-            rules=rules.record if rules is not None else None,
+            rules=(rules.interim or rules.record) if rules is not None else None,
             replaces=context.view.rules_timestamp,
             deployment=deployment,
             steps=tuple(readings.steps),
         )
-        return _send(request)
+
+        def check() -> None:
+            if refusals := _check_update(context, readings, rules).refusals:
+                raise CommandRejectedError("FAILED", f"nothing was updated: {refusals[0]}")
+
+        return Checked(check, _send(request))
 
     return _read_files(context, hosts, without, submit, is_preview=False)
+
+
+def _check_update(
+    context: CommandContext, readings: _Readings, rules: CheckedRules | None
+) -> Findings:
+    """Return what the check finds, unless this command would begin no deployment anyway."""
+    relation = relation_to(_latest(context), readings.steps)
+    if readings.problems or relation in (Relation.ATTACHES, Relation.CONFLICTS):
+        return Findings([], {})
+
+    were_failing = {step.host: step.were_failing for step in readings.steps}
+    new_rules = rules.rules if rules is not None else context.rules
+    return UpdateCheck(context, readings.results, new_rules, were_failing).run()
 
 
 def _default_timeout_s(context: CommandContext, readings: _Readings) -> int:
@@ -261,7 +291,7 @@ def _read_files(
     context: CommandContext,
     hosts: str,
     without: str,
-    proceed: Callable[[CommandContext, _Readings], _Result | Deferred[_Result]],
+    proceed: Callable[[CommandContext, _Readings], Computation[_Result] | Checked[_Result]],
     *,
     is_preview: bool,
 ) -> Survey[_Result]:
@@ -277,7 +307,7 @@ def _read_files(
 
     def collect(
         context: CommandContext, results: Mapping[str, str], errors: Mapping[str, str]
-    ) -> _Result | Deferred[_Result]:
+    ) -> Computation[_Result] | Checked[_Result]:
         return proceed(context, _decoded(context, results, errors, skipped))
 
     argument = "preview" if is_preview else ""

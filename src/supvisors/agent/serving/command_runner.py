@@ -141,7 +141,7 @@ class CommandRunner:
                 self._defer_all(call, result)
             case handlers.Survey():
                 self._start_task(self._survey(call, result))
-            case handlers.Computation() | handlers.FromDisk():
+            case handlers.Computation() | handlers.Checked() | handlers.FromDisk():
                 self._start_task(self._await_result(call, result))
             case handlers.ForHttpServer():
                 self._call_http_server(call.method, result.params, call.reply)
@@ -317,11 +317,18 @@ class CommandRunner:
             reply(fault=fault, text=text)
 
     async def _await_result(
-        self, call: Invocation, command: handlers.Computation[object] | handlers.FromDisk[object]
+        self,
+        call: Invocation,
+        command: handlers.Computation[object]
+        | handlers.Checked[object]
+        | handlers.FromDisk[object],
     ) -> None:
         try:
             if isinstance(command, handlers.FromDisk):
                 self._dispatch(call, await command.work())
+            elif isinstance(command, handlers.Checked):
+                await self._worker.compute(command.check, call.by)
+                self._dispatch(call, command.command)
             else:
                 call.reply(result=await self._worker.compute(command.work, call.by, command.name))
         except handlers.CommandRejectedError as error:

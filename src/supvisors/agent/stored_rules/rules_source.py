@@ -15,6 +15,10 @@ import msgspec
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.context import CheckedRules, ProcessNames
 from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
+from supvisors.agent.stored_rules.held_placement import (
+    with_previous_placement,
+    with_stronger_fences,
+)
 from supvisors.agent.stored_rules.section_rules import (
     StoredSections,
     reject_unknown_entries,
@@ -28,7 +32,7 @@ from supvisors.daemon.tasks import read_in_thread
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
-from supvisors.domain.sections import GroupSections, StartModes
+from supvisors.domain.sections import GroupSections, StartModes, written_values
 from supvisors.rules import (
     NO_XML,
     ClusterRules,
@@ -217,11 +221,12 @@ class RulesSource:
         changed = {name: each[0].kinds for name, each in differing.items() if each}
         active = self._active()
         files = {active.file: active.text} if active.text else NO_XML
-        checked = self._check(files, sections, {**processes, **{n: [*changed[n]] for n in changed}})
+        future = {**processes, **{name: [*changed[name]] for name in changed}}
+        checked = self._check(files, sections, future)
         if is_adoption:
             self._reject_new_overrides(checked)
 
-        return replace(
+        checked = replace(
             checked,
             record=replace(checked.record, applied_ns=self.stored.applied_ns),
             kinds={f"{g}:{name}": kind for g in changed for name, kind in changed[g].items()},
@@ -229,6 +234,49 @@ class RulesSource:
             changed_groups=tuple(sorted(differing)),
             previous_sections=StoredSections(previous).encode(),
         )
+
+        held = self._held_sections(differing, processes, checked.rules)
+        if not held:
+            return checked
+
+        try:
+            interim = self._check(files, sections.with_groups(held), future)
+        except CommandRejectedError as error:
+            text = (
+                f"nothing was updated, because the new options of {min(held)} are invalid together "
+                "with its present placement, which applies until an update has succeeded. Hint: "
+                "change 'addresses', 'instances', 'expected_loading' or 'self_fence' in an update "
+                "of their own"
+            )
+            raise CommandRejectedError("INCORRECT_PARAMETERS", text) from error
+
+        return replace(
+            checked,
+            interim=replace(interim.record, applied_ns=self.stored.applied_ns),
+            final_sections=StoredSections({name: differing[name] for name in held}).encode(),
+        )
+
+    def _held_sections(
+        self, differing: GroupSections, processes: ProcessNames, new: RuleBook
+    ) -> GroupSections:
+        """Return the sections that apply during an update, for the groups that get a new placement.
+
+        With another `failover`, the update restarts nothing, so its rules can apply at once.
+        """
+        old = self._active()
+        held = {}
+        for name, written in differing.items():
+            stored = self.sections.groups.get(name)
+            if not (written and stored and name in processes):
+                continue
+            if old.application(name).failover != new.application(name).failover:
+                continue
+
+            sections = with_previous_placement(written, stored, processes[name])
+            sections = with_stronger_fences(name, sections, processes[name], old, new)
+            if written_values(sections) != written_values(written):
+                held[name] = sections
+        return held
 
     def _reject_new_overrides(self, checked: CheckedRules) -> None:
         """Let only a deployment replace XML rules with options, because only that is tested."""

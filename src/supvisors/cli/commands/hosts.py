@@ -58,6 +58,9 @@ def drain(
     A program keeps running on the host if no other host can run it, if it is disabled or paused, or
     if its rule requires a copy on every host. The command lists these and exits with status 1.
 
+    A program that cannot start on any other host returns. The command then exits with status 1
+    too, and the host must not be switched off.
+
     It warns if self-fenced applications would stop once the drained hosts are switched off.
 
     If a program would start on an outdated or unfit host, the command asks for confirmation.

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -74,7 +75,7 @@ def update(
 
     Each supervisord rereads its configuration. The command shows which processes will restart, and
     asks for confirmation. Unchanged programs keep running. Nothing changes if a host does not
-    respond or has an invalid configuration.
+    respond or has an invalid configuration, or if a working program could not start again.
 
     The hosts that run a changed program are updated first, and the standbys last. On each, the
     changed programs must pass their checks and work for --healthy-time. Otherwise all hosts return
@@ -98,6 +99,7 @@ def update(
     if dry_run or not as_json:
         _print_preview(agent, preview, as_json=as_json)
     if dry_run:
+        _check_not_refused(preview)
         return FAILURE if preview["problems"] else SUCCESS
 
     def begin() -> int:
@@ -186,6 +188,8 @@ def _confirm(preview: PreviewBody, *, is_confirmed: bool, as_json: bool) -> None
             f"fix them, or skip a host with --without {next(iter(problems))}",
         )
 
+    _check_not_refused(preview)
+
     # The master rejects a command that conflicts with a running update, and names that one.
     has_changes = preview["rules"] or any(each["definitions"] for each in preview["hosts"].values())
     if is_confirmed or not has_changes or preview["relation"] == Relation.CONFLICTS:
@@ -193,6 +197,14 @@ def _confirm(preview: PreviewBody, *, is_confirmed: bool, as_json: bool) -> None
     if as_json:
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     ask_user("These changes will be applied.")
+
+
+def _check_not_refused(preview: PreviewBody) -> None:
+    if not (refusals := preview["refusals"]):
+        return
+    for refusal in refusals[1:]:
+        print(f"error: {printable(refusal)}", file=sys.stderr)
+    raise CommandError(f"nothing was updated: {refusals[0]}")
 
 
 # --- output ------------------------------------------------------------------------------------

@@ -167,6 +167,18 @@ def error_of(record: DeploymentBody) -> CommandError | None:
 
     if left := _hosts_in(record, StepState.PENDING):
         text += f". The release was not loaded on {all_hosts.names(left)}"
+    lost = [
+        s["address_name"]
+        for s in record["hosts"]
+        if s["failure"] and s["state"] == StepState.SKIPPED
+    ]
+    if lost:
+        hint = (
+            f"find out whether the release has ended {lost[0]}, which would load it again at its "
+            "next boot. If the host has failed by chance, repeat the update"
+        )
+        return CommandError(text, hint)
+
     has_loaded = _hosts_in(record, StepState.REVERTED, StepState.IRREVERSIBLE)
     if state is DeploymentState.FAILED or not has_loaded:
         hint = "fix the cause or restore the files, and run 'supvisors cluster update' again"

@@ -58,6 +58,10 @@ def _confirm(plan: DryRunBody, *, yes: bool) -> None:
     for warning in plan.get("warnings", ()):
         print(f"warning: {printable(warning)}", file=sys.stderr)
 
+    # A smaller standby has fewer workers.
+    if down := plan["down"]:
+        print(f"warning: {printable(listed(down))} would not run afterwards", file=sys.stderr)
+
     if not (risks := plan.get("risks")):
         return
     text = printable("; ".join(risks))

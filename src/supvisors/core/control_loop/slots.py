@@ -53,6 +53,8 @@ class Slots:
         hosts: by name; the caller keeps them up to date.
         ending: the command that restarts or shuts down the cluster, or None.
         inherited_s, rules_at: see `Cluster`.
+        off_before_update: the programs that only the release of an unfinished or reverted
+            deployment may have switched on.
         marks, floating_addresses: the caller notifies them of changes.
     """
 
@@ -89,6 +91,7 @@ class Slots:
         self.ending: Cause | None = None
         self.inherited_s: float | None = None
         self.rules_at = 0
+        self.off_before_update: frozenset[str] = frozenset()
         self.marks = ReleaseMarks(shared, self._table)
         self.floating_addresses = FloatingAddresses(shared, self._table)
 
@@ -212,6 +215,7 @@ class Slots:
             selected_host=self._selected.get(namespec, ""),
             is_only_on_excluded_hosts=process is not None and not (candidates or replica),
             excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
+            was_off_before_update=namespec in self.off_before_update,
         )
         if slot.desired.is_paused:
             slot = replace(slot, rule=paused_rule(slot.rule))

@@ -6,7 +6,7 @@ hosts the commands that the committed records imply.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -124,6 +124,7 @@ class Deployments:
         self._desired = desired
         self._rules = rules
         self._hosts = hosts
+        self._slots = slots
         self._control_loop = control_loop
         self._programs = ProgramObserver(shared, slots, control_loop)
         self._restore_rules = restore_rules
@@ -150,6 +151,17 @@ class Deployments:
             hosts.discard(host)
         if not hosts and self._table.get(("deployment", number, "")) is None:
             del self._index[int(number)]
+
+        if kind != "step":
+            self._slots.off_before_update = self._off_before_update()
+
+    def _off_before_update(self) -> frozenset[str]:
+        """Return `were_off` of the latest deployment, unless its release stays."""
+        latest = self._table.get(("deployment", str(max(self._index, default=0)), ""))
+        kept = (DeploymentState.SUCCEEDED, DeploymentState.FAILED)
+        if not isinstance(latest, Deployment) or latest.state in kept:
+            return frozenset()
+        return frozenset(latest.were_off)
 
     def stored(self) -> tuple[DeploymentRecords, ...]:
         """Return the committed records of the last few deployments, the oldest first."""
@@ -309,6 +321,7 @@ class Deployments:
             issued_at=request.console or request.by.rpartition("#")[0],
             began_s=self._wall_s,
             were_down=self._programs.not_working(groups),
+            were_off=self._programs.not_requested(groups),
         )
         if replaced is None:
             return deployment
@@ -319,6 +332,7 @@ class Deployments:
             replaces=replaced.number,
             previous_rules=(*deployment.previous_rules, *replaced.previous_rules),
             were_down=replaced.were_down,
+            were_off=tuple(sorted({*deployment.were_off, *replaced.were_off})),
         )
 
     def cancel(self, request: Request) -> list[Deployment]:
@@ -422,7 +436,6 @@ class Deployments:
             pending_start=self._programs.pending_start(deployment.groups),
             unreachable_active_host=self._programs.held_by(deployment.groups, silent),
             down=self._programs.newly_down(deployment, reports),
-            unmet=self._programs.unmet(pending) if len(pending) == len(reports) else "",
             unchanged_s=self._clock.now - driving.changed_s,
         )
 
@@ -459,7 +472,9 @@ class Deployments:
         return max(0, self._clock.wall_ns // NS_PER_S)
 
     def _ended(self, deployment: Deployment) -> Deployment:
-        return replace(deployment, ended_s=self._wall_s, previous_rules=(), waiting_for="")
+        return replace(
+            deployment, ended_s=self._wall_s, previous_rules=(), final_rules="", waiting_for=""
+        )
 
     def _write(self, records: Iterable[Deployment | HostStep | Deletion]) -> None:
         for record in records:
@@ -494,10 +509,13 @@ class Deployments:
 
         if deployment.state is DeploymentState.REVERTING:
             self._revert_rules(deployment)
+            self._mark_booted_hosts(progress)
             return replace(deployment, previous_rules=())
 
         if deployment.state is DeploymentState.SUCCEEDED:
             self._mark_outdated_hosts(progress)
+            if deployment.final_rules:
+                self._store_sections(deployment, (deployment.final_rules,))
         return self._ended(deployment) if deployment.state.has_ended else deployment
 
     def _mark_outdated_hosts(self, progress: DeploymentRecords) -> None:
@@ -543,16 +561,30 @@ class Deployments:
                 digests = {each.group: each.new for each in changes if each.old != each.new}
                 self._standbys.record_failed_release(progress.deployment.number, host, digests)
 
+    def _mark_booted_hosts(self, progress: DeploymentRecords) -> None:
+        """Record the standbys that had loaded the failed release before the deployment began."""
+        changes = [
+            (step.host, each.group, each.old, each.new)
+            for step in progress.steps.values()
+            for each in step.changes
+        ]
+        unchanged = [step.host for step in progress.in_state(StepState.UNCHANGED)]
+        self._standbys.record_booted_hosts(progress.deployment.number, changes, unchanged)
+
     def _revert_rules(self, deployment: Deployment) -> None:
+        self._store_sections(deployment, deployment.previous_rules)
+
+    def _store_sections(self, deployment: Deployment, sections: Sequence[str]) -> None:
+        """Replace the rule options of some groups; see `RulesRestorer`."""
         current = self._table.get(NO_STORED_RULES.key)
-        if not deployment.previous_rules or not isinstance(current, RulesRecord):
+        if not sections or not isinstance(current, RulesRecord):
             return
 
-        restored = self._restore_rules(current, deployment.previous_rules)
+        restored = self._restore_rules(current, sections)
         if restored is None:
             self._outbox.note(
-                "the previous rule options cannot be restored, because they conflict with the "
-                "rules that were applied during the update",
+                "the rule options that follow from the result of the update cannot be stored, "
+                "because they conflict with the rules that were applied during the update",
                 ("number", deployment.number),
                 level="warn",
             )

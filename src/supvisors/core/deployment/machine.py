@@ -62,7 +62,6 @@ class Observation:
             program of these groups stays on a host that is away but not lost, otherwise ''.
         down: describes a program that is down and was not before, or is ''. It belongs to these
             groups, or requires one of them.
-        unmet: describes a working program that could not start again after a restart, or is ''.
         unchanged_s: for how long neither the deployment nor a step has changed its state.
     """
 
@@ -76,7 +75,6 @@ class Observation:
     pending_start: str = ""
     unreachable_active_host: str = ""
     down: str = ""
-    unmet: str = ""
     unchanged_s: float = 0.0
 
 
@@ -172,7 +170,13 @@ def _followed(step: HostStep, seen: Observation) -> HostStep:
         # A host that has confirmed the release keeps it.
         if step.state is StepState.CONFIRMED:
             return step
-        return replace(step, state=StepState.SKIPPED, detail=seen.away[step.host])
+        skipped = replace(step, state=StepState.SKIPPED, detail=seen.away[step.host])
+
+        # The release may have ended the host, as through an event listener that shuts supervisord
+        # down when a program is FATAL. It would then end one host after the other.
+        if step.state in UNDER_TEST and not step.is_idle:
+            return replace(skipped, failure=f"the host was lost during the test: {skipped.detail}")
+        return skipped
 
     report = seen.reports.get(step.host)
     if report is None:
@@ -193,7 +197,11 @@ def _followed(step: HostStep, seen: Observation) -> HostStep:
     state = max(step.state, report.state, key=_FORWARD.index)
     if state in _HAS_PASSED:
         return replace(step, state=state, detail="")
-    return replace(step, state=state, detail=report.waiting_for or seen.pending_start)
+
+    # A new application has started on it, or another one has failed over to it.
+    is_idle = step.is_idle and not report.waiting_for
+    detail = report.waiting_for or seen.pending_start
+    return replace(step, state=state, detail=detail, is_idle=is_idle)
 
 
 def _advance_rollout(progress: DeploymentRecords, seen: Observation) -> DeploymentRecords:
@@ -202,7 +210,7 @@ def _advance_rollout(progress: DeploymentRecords, seen: Observation) -> Deployme
     if unproven := [step for step in begun if not _is_passing(step, seen)]:
         return _wait_for_hosts(progress, unproven, seen)
 
-    # After the loss of the host under test, the application fails over before a standby changes.
+    # After the loss of its host, the application fails over before a standby changes.
     # But the first host must not wait for a start that hangs, which the release may be repairing.
     pending = progress.in_state(StepState.PENDING)
     is_first_batch = bool(pending) and not begun and not progress.in_state(StepState.SKIPPED)
@@ -221,8 +229,6 @@ def _advance_rollout(progress: DeploymentRecords, seen: Observation) -> Deployme
         return _wait(progress, f"a response from {silent[0]}", seen)
     if lacking_rules := [step.host for step in pending if step.host in seen.lacking_rules]:
         return _wait(progress, f"{lacking_rules[0]} to use the new rules", seen)
-    if seen.unmet and not begun:
-        return fail(progress, seen.unmet)
 
     batch = _next_batch(pending, progress.deployment.at_a_time, seen)
     return _not_waiting(progress).with_steps(

@@ -185,6 +185,12 @@ class ProgramObserver:
                 names.add(outcome.slot.namespec)
         return tuple(sorted(names))
 
+    def not_requested(self, groups: Iterable[str]) -> tuple[str, ...]:
+        """Return the namespecs of the programs that are down, because nothing has started them."""
+        outcomes = (each for each in self._outcomes(groups) if not each.slot.desired.generation)
+        names = {e.slot.namespec for e in outcomes if e.status.reason is Reason.NOT_REQUESTED}
+        return tuple(sorted(names))
+
     def newly_down(self, deployment: Deployment, reports: Mapping[str, StepReport]) -> str:
         """Describe a program that the deployment has left down, or return ''.
 
@@ -228,28 +234,6 @@ class ProgramObserver:
             for outcome in self._control_loop.of_program(name).values():
                 if outcome.slot.rule.is_service and not outcome.slot.rule.schedule:
                     yield outcome
-
-    def unmet(self, reports: Mapping[str, StepReport]) -> str:
-        """Describe a working program that `requires` would keep from starting again, or return ''.
-
-        Args:
-            reports: those of all hosts, before any has loaded the release.
-        """
-        started = {name for each in reports.values() for name in (*each.restarts, *each.added)}
-        started |= {name.partition(":")[0] for name in started}
-        working = {
-            name for each in reports.values() for name in each.restarts if name not in each.failing
-        }
-
-        for name in sorted(working):
-            # An outcome lacks the entries that only the new release has.
-            keys = [each.slot.key for each in self._control_loop.of_program(name).values()]
-            entries = {each.entry for key in keys for each in self._control_loop.slot(key).unmet}
-            if missing := entries - started:
-                return (
-                    f"{name} was not restarted, because it requires {min(missing)}, which is down"
-                )
-        return ""
 
     def _outcomes(self, groups: Iterable[str]) -> Iterator[SlotOutcome]:
         for group in groups:

@@ -119,6 +119,30 @@ class Standbys:
             if digest and not is_known:
                 self._write(mark)
 
+    def record_booted_hosts(
+        self, number: int, changes: Iterable[tuple[str, str, str, str]], unchanged: Sequence[str]
+    ) -> None:
+        """Record the hosts that a reverted deployment did not change, because they had its release.
+
+        The operator had copied the files, and such a host has rebooted before the command.
+
+        Args:
+            changes: the host, the group, the old digest and the new digest of each change.
+        """
+        releases = {
+            (group, new)
+            for host, group, old, new in changes
+            if old and old != new and not self._is_catch_up(group, host, _Change(old, new))
+        }
+        for group, digest in sorted(releases):
+            holders = [host for host in unchanged if self._marks.digest_at(group, host) == digest]
+
+            # The release is in service there, so the deployment has only failed to spread it.
+            active = {host.name for each in self._processes.members(group) for host in each.awake}
+            if active.isdisjoint(holders):
+                for host in holders:
+                    self.record_failed_release(number, host, {group: digest})
+
     def adopt(self, marks: Iterable[ReleaseMark], number: int, *, after_timestamp: int) -> None:
         """Store the marks that another master has written since this one's last deployment.
 

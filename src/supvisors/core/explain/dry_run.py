@@ -15,10 +15,12 @@ from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import texts
 from supvisors.core.explain.predicted_requires import requirements_of, resolve
+from supvisors.core.explain.predicted_update import PlannedUpdate, UpdatedSlots
 from supvisors.core.explain.standbys import DEFECT_TEXTS
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
+    DOWN_FOR_NOW,
     FAILURES,
     IN_PROGRESS,
     OWN_FAILURES,
@@ -160,6 +162,23 @@ def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:
             if len(hosts) == len(status.addresses):
                 down.append(name)
     return DryRunOutcome(tuple(commands), tuple(sorted(down)))
+
+
+def try_update(snapshot: SnapshotSource, update: PlannedUpdate) -> DryRunOutcome:
+    """Return the starts that would follow a deployment's stops, and the programs left down."""
+    cluster, applications = snapshot(None)
+    builder = UpdatedSlots(cluster, applications, update)
+    simulation = _Simulation(cluster, [builder.application(each) for each in applications])
+    outcome = simulation.run(lambda _status: False)
+
+    problems = []
+    for each in simulation.outcomes():
+        slot = each.slot
+        hosts = sorted(host for host in slot.reports if (slot.namespec, host) in update.stopped)
+        is_left_down = each.status.state in DOWN_FOR_NOW and not slot.live_runs
+        if hosts and is_left_down and slot.namespec in update.working and not slot.rule.schedule:
+            problems.append(texts.would_stay_down(cluster, each, hosts[0]))
+    return DryRunOutcome(outcome.commands, problems=tuple(problems))
 
 
 def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOutcome:
@@ -349,6 +368,11 @@ class _Simulation:
             if application.is_managed:
                 yield from application.slots
 
+    def outcomes(self) -> Iterator[SlotOutcome]:
+        """Yield the last outcome of each slot, apart from the idle ones of large applications."""
+        for outcomes in self._outcomes.values():
+            yield from outcomes
+
     def running(self) -> set[str]:
         """Return the managed programs that run on some host, except init and scheduled jobs."""
         slots = (s for s in self.managed_slots() if not s.rule.wait_exit and not s.rule.schedule)
@@ -366,7 +390,7 @@ class _Simulation:
 
         problems = []
         notes = []
-        for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
+        for outcome in self.outcomes():
             status = outcome.status
             has_failed = status.state in FAILURES or status.reason in _OBSTACLES
             if is_affected(status) and (has_failed or status.state in IN_PROGRESS):

@@ -94,6 +94,7 @@ _EVENTS: Final[Mapping[CauseKind, tuple[str, str]]] = {
     CauseKind.CONFLICT: ("more than one host ran {subject}", ""),
     CauseKind.HOST_RECONNECTED: ("host {address} returned with a copy that had been replaced", ""),
     CauseKind.GROUP_REMOVED: ("an update has removed its group from the other hosts", ""),
+    CauseKind.UPDATE_REVERTED: ("the update that had switched it on was reverted", ""),
     CauseKind.ADDRESS_TAKEN: ("{subject} holds the same floating address", ""),
     CauseKind.CLUSTER_END: ("the cluster stops because {subject} failed on {address}", ""),
 }
@@ -123,6 +124,7 @@ _CODES: Final[Mapping[CauseKind, CauseCode]] = {
     CauseKind.CONFLICT: CauseCode.CONFLICT,
     CauseKind.HOST_RECONNECTED: CauseCode.CONFLICT,
     CauseKind.GROUP_REMOVED: CauseCode.UPDATE,
+    CauseKind.UPDATE_REVERTED: CauseCode.UPDATE,
     CauseKind.ADDRESS_TAKEN: CauseCode.CONFLICT,
 }
 #: The codes of a process that has ended because of its host.
@@ -771,6 +773,30 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
     if hosts and is_drain and slot.replica:
         return f"{name} stays on {hosts}: each host runs its own copy"
     return ""
+
+
+def would_stay_down(cluster: Cluster, outcome: SlotOutcome, host: str) -> str:
+    """Return why an update is refused for a program that it would stop on a host."""
+    name = outcome.slot.namespec
+    status = outcome.status
+
+    if status.state is State.DISABLED:
+        because = "it is disabled"
+        fix = f"run 'supvisors enable {name}'"
+    elif status.reason is Reason.REQUIREMENT:
+        because = f"it requires {status.subject}, which is down"
+        fix = f"start or repair {status.subject}"
+    elif cluster.host(host).drain is not None:
+        because = f"{host} is drained, and no other host can take it"
+        fix = f"run 'supvisors undrain {host}'"
+    else:
+        because = explain(cluster, outcome)
+        fix = f"run 'supvisors why {name}', and remove that obstacle"
+
+    return (
+        f"{name} would not start again after its stop on {host}, because {because}. Hint: {fix}, "
+        f"or stop {name} yourself"
+    )
 
 
 def after_failed_drain(slots: Sequence[Slot], host: str) -> str:

@@ -759,6 +759,9 @@ class Requests:
             if slots and application.rule.is_colocated:
                 names = {slot.namespec for slot in slots}
                 unit = [s for s in application.slots if s.namespec in names or not s.rule.schedule]
+                if cause.kind is CauseKind.MOVE:
+                    left_out = self._left_out_at(sorted(names), cause.address)
+                    unit = [slot for slot in unit if slot.namespec not in left_out]
                 slots = Homes(cluster, application, unit).for_request(names, cause)
 
             for slot in slots:

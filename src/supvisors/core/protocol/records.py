@@ -83,6 +83,8 @@ class CauseKind(StrEnum):
     HOST_RECONNECTED = "host_reconnected"
     #: Only hosts that have missed the removal of its group still have the program.
     GROUP_REMOVED = "group_removed"
+    #: Only the release of an update that has been reverted had started the program.
+    UPDATE_REVERTED = "update_reverted"
     #: The program `subject`, of another group, holds the same floating address.
     ADDRESS_TAKEN = "address_taken"
 
@@ -714,6 +716,8 @@ class Deployment:
         replaces: the number of the unfinished deployment that it has replaced, or 0.
         previous_rules: the sections that its reversal restores, in the order in which it does so.
             Each is encoded like `RulesRecord.sections`, and may contain secrets.
+        final_rules: the sections that its success stores, because they change a placement, or ''.
+        were_off: the programs of `groups` that nothing had requested when it began.
         were_down: the programs of `groups` that were down when it began, or optional and starting,
             and those that require one of `groups` and did not work then.
         waiting_for: why the next hosts do not begin, or ''.
@@ -749,6 +753,8 @@ class Deployment:
     untested: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     still_failing: tuple[str, ...] = ()
+    final_rules: str = field(default="", repr=False)
+    were_off: tuple[str, ...] = ()
 
     @property
     def key(self) -> Key:
@@ -778,7 +784,7 @@ class HostStep:
         number: that of the deployment.
         files: the digest of all definitions in the host's files, at the time of the preview.
         were_failing: the programs whose failure would be no deterioration.
-        is_idle: it loads the release side by side with the other standbys.
+        is_idle: it loads the release side by side with the other standbys, and runs none of it.
         detail: what it waits for, why it is SKIPPED, or what has failed after it was REVERTED.
         failure: why the release has failed on it, or ''.
         is_closed: it needs no further command. After a failure, that is so only when its files

@@ -24,7 +24,7 @@ from supvisors.core.reconciler.attempts import hosts_to_avoid
 from supvisors.core.reconciler.loaded_rules import is_of_other_release
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.requires import entries_of
-from supvisors.core.reconciler.returns import departure_for
+from supvisors.core.reconciler.returns import drained_origin
 from supvisors.core.reconciler.runs import is_superseded
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
@@ -294,13 +294,13 @@ class Homes:
         for slot in self._slots:
             if slot.namespec not in starts:
                 continue
-            departure = departure_for(self._application, slot, starts[slot.namespec])
-            if departure is None or self._cluster.host(departure.address).drain is None:
+            origin = drained_origin(self._cluster, self._application, slot, starts[slot.namespec])
+            if not origin:
                 continue
 
-            returning = (replace(each, returned_to=departure.address) for each in self._slots)
+            returning = (replace(each, returned_to=origin) for each in self._slots)
             layouts = Homes(self._cluster, self._application, returning)._layouts(starts)
-            return layouts.get(self.place_of(departure.address), {})
+            return layouts.get(self.place_of(origin), {})
         return {}
 
     def choose_for_start(self, starts: Starts) -> Layout:

@@ -273,6 +273,7 @@ class Slot:
         lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
         update: its stage on the host of its run, unless that host is unavailable or to be left.
         outdated_hosts: those whose definition of its group is not the cluster's release.
+        was_off_before_update: nothing requested it before an update that has not succeeded.
         excuse: why its failures do not count at present, or None. `reconcile()` sets it.
         returned_to: the drained host that it may use, because the drain has failed, or ''.
             `reconcile()` sets it.
@@ -304,6 +305,7 @@ class Slot:
     update: UpdateStage = UpdateStage.NONE
     outdated_hosts: tuple[str, ...] = ()
     other_rules: Mapping[str, LoadedRules] = field(default_factory=dict)
+    was_off_before_update: bool = False
     excuse: StayReason | None = None
     returned_to: str = ""
 

@@ -524,6 +524,10 @@ def _with_progress(
     run = _satisfying_commands(application, slot, assignment.run)
     run = with_suspension(cluster, slot, run)
 
+    # A release has switched the program on, as with `autostart = true`, and has been reverted.
+    if slot.was_off_before_update and run.generation and not slot.desired.generation:
+        run = replace(run, generation=0, stop_requested=Cause(kind=CauseKind.UPDATE_REVERTED))
+
     # The new run of a rolling restart has been ready, and unchanged, for its healthy time.
     if run.probation_s and run == slot.run and run.is_active and slot.is_ready(run):
         is_over = cluster.now_s >= slot.changed_s + run.probation_s

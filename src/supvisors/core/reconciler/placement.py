@@ -20,7 +20,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.move_after import reason_to_wait
 from supvisors.core.reconciler.pauses import held_host
-from supvisors.core.reconciler.returns import departure_for
+from supvisors.core.reconciler.returns import departure_for, drained_origin
 from supvisors.domain.model import Distribution, StartingStrategy
 from supvisors.domain.runs import Defect, Phase
 
@@ -331,7 +331,7 @@ def host_for(
     if cause.kind is CauseKind.AUTORESTART and cause.address in names:
         return _host_of_autorestart(cluster, slot, cause, failed_hosts)
     if cause.kind is CauseKind.DRAIN:
-        return _drained_origin(cluster, application, slot, cause, failed_hosts)
+        return _host_of_failed_drain(cluster, application, slot, cause, failed_hosts)
     return None
 
 
@@ -403,7 +403,7 @@ def _host_of_autorestart(
     return name if obstacle(cluster, slot, name, failed_hosts) in ignored else None
 
 
-def _drained_origin(
+def _host_of_failed_drain(
     cluster: Cluster,
     application: Application,
     slot: Slot,
@@ -412,11 +412,11 @@ def _drained_origin(
 ) -> str | None:
     """Return the drained host to which a program returns if no other is left, or None."""
     # `homes.py` brings a colocated application back as a whole.
-    departure = departure_for(application, slot, drain)
-    if departure is None or departure.address not in slot.candidates or slot.home is not None:
+    origin = drained_origin(cluster, application, slot, drain)
+    if origin not in slot.candidates or slot.home is not None:
         return None
 
     obstacles = {name: obstacle(cluster, slot, name, failed_hosts) for name in slot.candidates}
     if Obstacle.LATE in obstacles.values():
         return None
-    return departure.address if obstacles[departure.address] is Obstacle.DRAINED else None
+    return origin if obstacles[origin] is Obstacle.DRAINED else None

@@ -45,6 +45,17 @@ def departure_for(application: Application, slot: Slot, cause: Cause) -> Departu
     return None
 
 
+def drained_origin(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
+    """Return the host to which a program may return although that is drained, or ''."""
+    departure = departure_for(application, slot, cause)
+    if departure is None:
+        return ""
+
+    # After another drain, the operator may already be working on that host.
+    drain = cluster.host(departure.address).drain
+    return departure.address if drain and drain.timestamp == departure.timestamp else ""
+
+
 def next_departure(
     cluster: Cluster, application: Application, slot: Slot, cause: Cause, host: str
 ) -> Departure | None:

@@ -164,7 +164,8 @@ def _is_not_requested(slot: Slot) -> bool:
 
     # An agent has stopped its run without the master, as before the rules managed the program.
     was_stopped_directly = run.phase is Phase.STOPPED_BY_COMMAND and run.stop_requested is None
-    return was_stopped_directly and not run.is_alive and not slot.desired.generation
+    is_switched_off = was_stopped_directly or run.is_stopped_for(CauseKind.UPDATE_REVERTED)
+    return is_switched_off and not run.is_alive and not slot.desired.generation
 
 
 # --- a slot that runs ----------------------------------------------------------------------

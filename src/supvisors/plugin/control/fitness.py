@@ -21,7 +21,7 @@ from supervisor import events
 from supervisor.options import ProcessConfig, ProcessException, ServerOptions
 from supervisor.process import Subprocess
 
-from supvisors.domain.runs import EXAMINATION_TIMEOUT_S, Defect, GroupRule
+from supvisors.domain.runs import EXAMINATION_TIMEOUT_S, MISSING_FILES, Defect, GroupRule
 from supvisors.plugin.config.rule_sections import sections_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
@@ -38,7 +38,6 @@ FRESH_S: Final = 1
 
 #: The child writes the index of each program's result. A byte that it has not reached is 0.
 _RESULTS: Final = (None, *Defect)
-_MISSING_FILES: Final = (Defect.EXECUTABLE, Defect.DIRECTORY, Defect.LOG)
 
 
 class Fitness:
@@ -166,7 +165,7 @@ class Fitness:
             found = _RESULTS[self._results[index]]
             defects[namespec] = before if found is None else found
 
-            is_created = before in _MISSING_FILES and found is Defect.NONE
+            is_created = before in MISSING_FILES and found is Defect.NONE
             if is_created and self._has_init_job_run(namespec):
                 self._prepared[namespec] = before
 

@@ -105,6 +105,12 @@ class GroupChange:
         return [f"{self.name}:{name}" for name in self.configs if name not in known]
 
     @property
+    def autostarted(self) -> list[str]:
+        """Those of `added` that have `autostart`, and are no scheduled jobs."""
+        configs = ((name, self.configs[name.partition(":")[2]]) for name in self.added)
+        return [name for name, config in configs if config.autostart and not is_job(config)]
+
+    @property
     def removed(self) -> list[ProcessHooks]:
         return [hooks for hooks in self.outdated if hooks.name not in self.configs]
 

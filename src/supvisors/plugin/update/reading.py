@@ -144,6 +144,8 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
         "restarts": namespecs(hooks for each in changes for hooks in each.restarted),
         "stops": namespecs(h for each in changes for h in set(each.alive) - set(each.restarted)),
         "new": [name for each in changes for name in each.added],
+        "autostarts": [name for each in changes for name in each.autostarted],
+        "dropped": namespecs(hooks for each in changes for hooks in each.removed),
         "rechecks": namespecs(hooks for each in changes for hooks in each.rechecked),
         "failing": namespecs(hooks for hooks in members if _has_failed(hooks, runs)),
         "definitions": {

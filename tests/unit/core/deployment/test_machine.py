@@ -129,7 +129,7 @@ def test_a_standby_to_which_the_application_has_moved_gets_a_turn_of_its_own() -
 
 
 def test_a_lost_host_is_skipped_and_takes_part_again_when_it_returns() -> None:
-    progress = deployment({"a": S.TESTING, "b": S.PENDING})
+    progress = deployment({"a": S.PASSED, "b": S.PENDING})
     failover = Observation({"b": IDLE}, {"a": "it is down"}, pending_start="shop:web to start")
     progress = advance(progress, failover)
     assert states_of(progress) == {"a": S.SKIPPED, "b": S.PENDING}
@@ -140,8 +140,33 @@ def test_a_lost_host_is_skipped_and_takes_part_again_when_it_returns() -> None:
 
 def test_a_deployment_that_has_lost_all_its_hosts_does_not_succeed() -> None:
     seen = Observation(away={"a": "it is down"})
-    progress = advance(advance(deployment({"a": S.TESTING}), seen), seen)
+    progress = advance(advance(deployment({"a": S.PASSED}), seen), seen)
     assert progress.deployment.state is D.REVERTING
+
+
+@pytest.mark.parametrize("state", [S.LOADING, S.STARTING, S.TESTING])
+def test_the_loss_of_the_host_under_test_fails_the_release(state: StepState) -> None:
+    seen = Observation({"b": IDLE}, {"a": "it is down"})
+    progress = advance(deployment({"a": state, "b": S.PENDING}), seen)
+
+    assert (progress.deployment.state, progress.deployment.failed_on) == (D.REVERTING, "a")
+    assert states_of(progress) == {"a": S.SKIPPED, "b": S.PENDING}
+
+
+@pytest.mark.parametrize(
+    ("waiting_for", "result"), [("", D.RUNNING), ("shop:web to become ready", D.REVERTING)]
+)
+def test_the_loss_of_a_standby_fails_the_release_only_if_a_program_has_started_there(
+    waiting_for: str, result: DeploymentState
+) -> None:
+    progress = advance(
+        deployment({"a": S.PENDING, "b": S.PENDING}), Observation({"a": IDLE, "b": IDLE})
+    )
+    starting = {"a": StepReport(S.STARTING, waiting_for), "b": StepReport(S.STARTING)}
+    progress = advance(progress, Observation(starting))
+
+    progress = advance(progress, Observation({"b": starting["b"]}, {"a": "it is down"}))
+    assert progress.deployment.state is result
 
 
 @pytest.mark.parametrize("state", [D.RUNNING, D.CONFIRMING])
