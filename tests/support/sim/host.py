@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
-from typing import Final, Literal, Protocol
+from typing import Any, Final, Literal, Protocol
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.core import ClusterView, Core, CoreOptions
@@ -76,6 +76,7 @@ from supvisors.core.protocol.outputs import (
     WriteTableStream,
 )
 from supvisors.core.protocol.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
+from supvisors.core.rulebook import RuleBook, RulesParser, RulesRestorer
 from supvisors.domain.model import HealthState, ProcessInfo, Topology
 from supvisors.journal.recall import EventRing
 from tests.support.bus.memory_bus import MemoryTransport
@@ -265,6 +266,7 @@ class Agent:
         self.alive = True
         self.started_s = host.scheduler.now_s
         setting = host.setting
+        rules, parse_rules, restorer = host.read_rules()
         self.core = setting.make_core(
             setting.addresses,
             host.address,
@@ -282,9 +284,9 @@ class Agent:
             ),
             incarnation=boot,
             digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
-            rules=setting.workload.rules_of(host.rules_file),
-            parse_rules=lambda record: setting.workload.rules_of(record.digest),
-            restore_rules=restore_rules,
+            rules=rules,
+            parse_rules=parse_rules,
+            restore_rules=restorer,
             probe_secret=host.secret,
         )
         self.pause = Pause(host.rng, host.scheduler)
@@ -663,6 +665,11 @@ class Host:
             )
             self.setting = replace(self.setting, directors=names, addresses=tuple(known))
 
+    def read_rules(self) -> tuple[RuleBook, RulesParser, RulesRestorer]:
+        """Return the rules file for a new core, and its functions for stored rules."""
+        rules_of = self.setting.workload.rules_of
+        return rules_of(self.rules_file), lambda record: rules_of(record.digest), restore_rules
+
     def save(self, output: Persist) -> None:
         """Save records for its agent."""
         match output:
@@ -706,11 +713,8 @@ class Host:
             if self.supervisord is incarnation[0]:
                 self._pause.timer(lambda: action() if self.supervisord is incarnation[0] else None)
 
-        make: Callable[..., Supervisord] = Supervisord
-        if self.setting.workload.released:
-            make = partial(DeployingSupervisord, self.files)
         incarnation.append(
-            make(
+            self._make_supervisord(
                 address=self.address,
                 boot=self._identity(),
                 workload=self.setting.workload,
@@ -732,6 +736,11 @@ class Host:
         self._record_states(self.supervisord)
         self._cursor = None
         schedule(self.rng.uniform(*AGENT_START_S), self.start_agent)
+
+    def _make_supervisord(self, **arguments: Any) -> Supervisord:
+        if self.setting.workload.released:
+            return DeployingSupervisord(self.files, **arguments)
+        return Supervisord(**arguments)
 
     def lose_supervisord(self) -> None:
         """Kill only supervisord. Its agent manages the orphaned processes."""
@@ -836,7 +845,7 @@ class Host:
         def act() -> None:
             if incarnation is None or self.supervisord is not incarnation:
                 return
-            if output.action in ("reread", "deploy"):
+            if output.action in ("reread", "deploy", "examine"):
                 assert isinstance(incarnation, DeployingSupervisord), "only these hosts have files"
                 done = incarnation.respond(output)
             else:

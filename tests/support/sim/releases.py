@@ -104,7 +104,7 @@ class Files:
 
 
 @dataclass
-class _ProcessConfig:
+class ProcessDefinition:
     """Stands for Supervisor's `ProcessConfig`. Each release has its own command."""
 
     name: str
@@ -113,7 +113,7 @@ class _ProcessConfig:
     autorestart: bool
     stopwaitsecs: float
     startsecs: int = 1
-    environment: None = None
+    environment: dict[str, str] | None = None
     stdout_logfile: None = None
     stderr_logfile: None = None
 
@@ -127,7 +127,7 @@ class _ProcessConfig:
 class _Process:
     """Stands both for Supervisor's `Subprocess` and for the plugin's `ProcessHooks`."""
 
-    def __init__(self, owner: DeployingSupervisord, group: str, config: _ProcessConfig) -> None:
+    def __init__(self, owner: DeployingSupervisord, group: str, config: ProcessDefinition) -> None:
         self.process = self.supvisors = self
         self.config = config
         self.group = group
@@ -229,14 +229,15 @@ class DeployingSupervisord(Supervisord):
             return LocalResult(request.call_id, "FAILED", "supervisord has died")
         try:
             if request.action == "reread":
-                result = json.dumps(
-                    {**self._update.reread(), "notes": [], "within": 0, "defects": {}}
-                )
+                result = json.dumps(self._reread())
             else:
                 result = self._deploy(StepCommand.decode(request.argument))
         except RPCError as error:
             return LocalResult(request.call_id, "FAILED", error.text)
         return LocalResult(request.call_id, result=result)
+
+    def _reread(self) -> dict[str, Any]:
+        return {**self._update.reread(), "notes": [], "within": 0, "defects": {}}
 
     def _deploy(self, command: StepCommand) -> str:
         if not self._is_deploying:
@@ -367,7 +368,7 @@ class DeployingSupervisord(Supervisord):
             key = group, info.name
             program = self._workload.program(key)
             processes.append(
-                _ProcessConfig(
+                ProcessDefinition(
                     info.name,
                     command=f"run {version.number if key in self._workload.released else 1}",
                     autostart=program.autostart > 0,

@@ -1,0 +1,45 @@
+"""Runs cells of the table of pairs: `python -m tests.simulation.pairs 'together/*/drain'`.
+
+It lists the cells that fail. For a single cell, it also prints the timeline.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from fnmatch import fnmatchcase
+
+from tests.simulation.pairs.cells import CELLS, run_cell
+from tests.simulation.pairs.exceptions import unexcused
+
+
+def main() -> int:
+    """Return 1 if a cell fails."""
+    parser = argparse.ArgumentParser(prog="python -m tests.simulation.pairs", description=__doc__)
+    parser.add_argument("cells", nargs="?", default="*", help="FAILOVER/CONDITION/COMMAND, with *")
+    parser.add_argument("--all", action="store_true", help="also list the cells that pass")
+    options = parser.parse_args()
+    cells = [each for each in CELLS if fnmatchcase(str(each), options.cells)]
+    if not cells:
+        parser.error(f"no cell matches. Hint: the first one is {CELLS[0]}")
+
+    failed = 0
+    for cell in cells:
+        outcome = run_cell(cell)
+        faults = unexcused(str(cell), outcome.violations)
+        failed += bool(faults)
+        if len(cells) == 1:
+            print(*outcome.timeline, "", sep="\n")
+        if faults or options.all or len(cells) == 1:
+            result = outcome.error or "the command has succeeded"
+            print(f"{'FAILED' if faults else 'passed'} {cell}: {result}", flush=True)
+            for each in outcome.violations:
+                print(f"    {each.text}{'' if each in faults else ' (excused)'}")
+
+    print(f"{failed} of {len(cells)} cells failed, in {time.process_time():.0f} s of CPU time")
+    return int(bool(failed))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
