@@ -6,11 +6,11 @@ It lists the cells that fail. For a single cell, it also prints the timeline.
 from __future__ import annotations
 
 import argparse
+import os
 import sys
-import time
 from fnmatch import fnmatchcase
 
-from tests.simulation.pairs.cells import CELLS, run_cell
+from tests.simulation.pairs.cells import CELLS, run_cells
 from tests.simulation.pairs.exceptions import unexcused
 
 
@@ -25,8 +25,7 @@ def main() -> int:
         parser.error(f"no cell matches. Hint: the first one is {CELLS[0]}")
 
     failed = 0
-    for cell in cells:
-        outcome = run_cell(cell)
+    for cell, outcome in run_cells(cells):
         faults = unexcused(str(cell), outcome.violations)
         failed += bool(faults)
         if len(cells) == 1:
@@ -37,7 +36,8 @@ def main() -> int:
             for each in outcome.violations:
                 print(f"    {each.text}{'' if each in faults else ' (excused)'}")
 
-    print(f"{failed} of {len(cells)} cells failed, in {time.process_time():.0f} s of CPU time")
+    used_s = sum(os.times()[:4])
+    print(f"{failed} of {len(cells)} cells failed, in {used_s:.0f} s of CPU time")
     return int(bool(failed))
 
 

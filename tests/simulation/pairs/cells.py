@@ -6,9 +6,14 @@ random simulations, they know none of the product's rules.
 
 from __future__ import annotations
 
+import gc
 import itertools
-from collections.abc import Iterator
+import os
+import pickle
+import traceback
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 from supvisors.agent.handlers import CommandRejectedError
@@ -17,7 +22,7 @@ from tests.simulation.pairs.cluster import Change, Cluster
 from tests.simulation.pairs.exceptions import Expectation, Violation
 from tests.simulation.pairs.files import JOB, SHOP, Release
 from tests.simulation.pairs.hosts import key_of
-from tests.simulation.pairs.operators import Operator
+from tests.simulation.pairs.operators import CommandHangsError, Operator
 from tests.simulation.pairs.table import (
     COMMANDS,
     CONDITIONS,
@@ -31,7 +36,7 @@ from tests.simulation.pairs.table import (
 #: The cluster has settled when no healthy process has changed for this long. An alarm takes 2 s.
 QUIET_S: Final = 3.0
 #: The programs must work this long after the command has ended, which is well before `move_after`.
-RECOVERY_S: Final = 90.0
+RECOVERY_S: Final = 60.0
 
 
 class Cell(NamedTuple):
@@ -59,29 +64,61 @@ class Outcome:
     timeline: list[str]
 
 
-def run_cell(cell: Cell) -> Outcome:
-    """Boot a cluster, bring about the condition, give the command, and let the cluster settle."""
-    condition = CONDITIONS[cell.condition]
-    stage = _boot(cell.failover, condition)
+def run_cells(cells: Iterable[Cell]) -> Iterator[tuple[Cell, Outcome]]:
+    """Run cells. Those of one row share the simulation of their condition, which halves the time.
+
+    Each command runs in a forked copy of that cluster, so a cell has the same result when it runs
+    alone.
+    """
+    for (failover, name), row in itertools.groupby(cells, key=lambda cell: cell[:2]):
+        stage = _prepare(failover, CONDITIONS[name])
+        for cell in row:
+            yield cell, _in_child(partial(_give_command, stage, cell))
+
+
+def _in_child(work: Callable[[], Outcome]) -> Outcome:
+    """Return the result of a function that runs in a forked process."""
+    reader, writer = os.pipe()
+    if not (pid := os.fork()):
+        gc.disable()  # a collection would copy every page of the parent
+        try:
+            with open(writer, "wb") as pipe:
+                pickle.dump(_result_or_traceback(work), pipe)
+        finally:
+            os._exit(0)
+
+    os.close(writer)
+    with open(reader, "rb") as pipe:
+        outcome = pickle.load(pipe)
+    os.waitpid(pid, 0)
+    assert isinstance(outcome, Outcome), outcome
+    return outcome
+
+
+def _result_or_traceback(work: Callable[[], Outcome]) -> Outcome | str:
+    try:
+        return work()
+    except Exception:
+        return traceback.format_exc()
+
+
+def _give_command(stage: Stage, cell: Cell) -> Outcome:
+    """Run the command of a cell, let the cluster settle, and apply the expectations."""
     cluster = stage.cluster
-    condition.prepare(stage)
-
-    # An alarm that the condition raises must precede the command.
-    cluster.watch_alarms()
-    cluster.pass_time(QUIET_S)
-
     command = COMMANDS[cell.command](stage)
     observation = _Observation(cluster, command)
     cluster.timeline.clear()
     for name, host in cluster.hosts.items():
         cluster.note(f"{name} runs {', '.join(host.working()) or 'nothing'}")
-    condition.meanwhile(stage)
+    CONDITIONS[cell.condition].meanwhile(stage)
 
     error = ""
     try:
         command.run()
     except CommandRejectedError as rejection:
         error = rejection.text
+    except CommandHangsError:
+        raise AssertionError("\n".join([f"{cell} hangs", *cluster.timeline])) from None
     cluster.note(f"the command has failed: {error}" if error else "the command has succeeded")
 
     cluster.busy_until_s = max(cluster.busy_until_s, cluster.now_s)
@@ -94,8 +131,8 @@ def run_cell(cell: Cell) -> Outcome:
     return Outcome(error, violations, cluster.timeline)
 
 
-def _boot(failover: str, condition: Condition) -> Stage:
-    """Return a cluster in which all programs work."""
+def _prepare(failover: str, condition: Condition) -> Stage:
+    """Boot a cluster until all programs work, and bring about a condition."""
     is_together = failover == "together"
     release = Release().with_option("group:shop", "failover", failover)
     if condition.option is not None:
@@ -114,6 +151,11 @@ def _boot(failover: str, condition: Condition) -> Stage:
 
     stage = Stage(cluster, operator, is_together)
     cluster.console_host = cluster.hosts[stage.standbys[-1]]
+    condition.prepare(stage)
+
+    # An alarm that the condition raises must precede the command.
+    cluster.watch_alarms()
+    cluster.pass_time(QUIET_S)
     return stage
 
 

@@ -18,8 +18,10 @@ from tests.simulation.pairs.files import Release, parsed
 
 #: This outlasts the time after which a bad release crashes.
 HEALTHY_TIME_S: Final = 4
-#: A command that takes longer hangs. An update may use its default timeout in both directions.
-COMMAND_LIMIT_S: Final = 700.0
+#: The `--timeout` of an update. It allows for a slow worker and a reboot.
+TIMEOUT_S: Final = 45
+#: A command that takes longer hangs.
+COMMAND_LIMIT_S: Final = 400.0
 
 
 class CommandHangsError(Exception):
@@ -74,7 +76,7 @@ class Operator:
             if name not in without:
                 host.files.written = release
 
-        options = 1, 0, HEALTHY_TIME_S, True, ""
+        options = 1, TIMEOUT_S, HEALTHY_TIME_S, True, ""
         number = self.run("begin_deployment", "", " ".join(without), *options)
 
         # The view that `get_deployment` needs is too slow to poll.

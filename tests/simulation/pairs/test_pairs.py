@@ -4,24 +4,32 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.pairs.cells import CELLS, Cell, run_cell
-from tests.simulation.pairs.exceptions import EXCUSES, Excuse, unexcused
+from tests.simulation.pairs.cells import CELLS, run_cells
+from tests.simulation.pairs.exceptions import EXCUSES, unexcused
+from tests.simulation.pairs.table import CONDITIONS, FAILOVERS
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("cell", CELLS, ids=str)
-def test_command_meets_the_three_expectations(cell: Cell) -> None:
-    outcome = run_cell(cell)
+@pytest.mark.parametrize("condition", CONDITIONS)
+@pytest.mark.parametrize("failover", FAILOVERS)
+def test_each_command_meets_the_three_expectations(failover: str, condition: str) -> None:
+    row = (each for each in CELLS if each[:2] == (failover, condition))
 
-    faults = unexcused(str(cell), outcome.violations)
-    lines = [f"{each.text}, but {each.expectation}" for each in faults]
-    replay = f"To replay it: python -m tests.simulation.pairs {cell}"
-    assert not faults, "\n".join([*lines, replay, *outcome.timeline])
+    faults = [
+        f"{cell}: {each.text}; expected: {each.expectation}"
+        for cell, outcome in run_cells(row)
+        for each in unexcused(str(cell), outcome.violations)
+    ]
+
+    hint = "For the timeline of a cell, run: python -m tests.simulation.pairs CELL"
+    assert not faults, "\n".join([*faults, hint])
 
 
-@pytest.mark.parametrize("excuse", EXCUSES, ids=lambda excuse: excuse.cells[0])
-def test_exception_is_still_needed(excuse: Excuse) -> None:
-    cells = (each for each in CELLS if excuse.applies_to(str(each)))
+@pytest.mark.parametrize("index", range(len(EXCUSES)), ids=[each.cells[0] for each in EXCUSES])
+def test_exception_is_still_needed(index: int) -> None:
+    excuse = EXCUSES[index]
 
-    assert any(excuse.covers(str(c), each) for c in cells for each in run_cell(c).violations)
+    outcomes = run_cells(each for each in CELLS if excuse.applies_to(str(each)))
+
+    assert any(excuse.covers(str(cell), v) for cell, each in outcomes for v in each.violations)
