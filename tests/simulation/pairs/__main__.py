@@ -1,6 +1,7 @@
 """Runs cells of the table of pairs: `python -m tests.simulation.pairs 'together/*/drain'`.
 
-It lists the cells that fail. For a single cell, it also prints the timeline.
+It lists the cells that fail. For a single cell, it also prints the timeline. Without a pattern, it
+runs the cells of the test, and `*` adds the variants that the test omits.
 """
 
 from __future__ import annotations
@@ -10,17 +11,19 @@ import os
 import sys
 from fnmatch import fnmatchcase
 
-from tests.simulation.pairs.cells import CELLS, run_cells
+from tests.simulation.pairs.cells import ALL_CELLS, CELLS, run_cells
 from tests.simulation.pairs.exceptions import unexcused
 
 
 def main() -> int:
     """Return 1 if a cell fails."""
     parser = argparse.ArgumentParser(prog="python -m tests.simulation.pairs", description=__doc__)
-    parser.add_argument("cells", nargs="?", default="*", help="FAILOVER/CONDITION/COMMAND, with *")
+    parser.add_argument("cells", nargs="?", help="FAILOVER/CONDITION/COMMAND, with *")
     parser.add_argument("--all", action="store_true", help="also list the cells that pass")
     options = parser.parse_args()
-    cells = [each for each in CELLS if fnmatchcase(str(each), options.cells)]
+    cells = list(CELLS)
+    if options.cells:
+        cells = [each for each in ALL_CELLS if fnmatchcase(str(each), options.cells)]
     if not cells:
         parser.error(f"no cell matches. Hint: the first one is {CELLS[0]}")
 

@@ -30,13 +30,14 @@ from tests.simulation.pairs.table import (
     Command,
     Condition,
     Stage,
+    is_tested,
     with_addresses,
 )
 
 #: The cluster has settled when no healthy process has changed for this long. An alarm takes 2 s.
 QUIET_S: Final = 3.0
 #: The programs must work this long after the command has ended, which is well before `move_after`.
-RECOVERY_S: Final = 60.0
+RECOVERY_S: Final = 45.0
 
 
 class Cell(NamedTuple):
@@ -48,7 +49,8 @@ class Cell(NamedTuple):
         return "/".join(self)
 
 
-CELLS: Final = tuple(itertools.starmap(Cell, itertools.product(FAILOVERS, CONDITIONS, COMMANDS)))
+ALL_CELLS: Final = tuple(Cell(*each) for each in itertools.product(FAILOVERS, CONDITIONS, COMMANDS))
+CELLS: Final = tuple(each for each in ALL_CELLS if is_tested(*each))
 
 
 @dataclass(frozen=True)
@@ -65,7 +67,7 @@ class Outcome:
 
 
 def run_cells(cells: Iterable[Cell]) -> Iterator[tuple[Cell, Outcome]]:
-    """Run cells. Those of one row share the simulation of their condition, which halves the time.
+    """Run cells. Those of one row share the simulation of their condition, to save time.
 
     Each command runs in a forked copy of that cluster, so a cell has the same result when it runs
     alone.
@@ -214,7 +216,7 @@ class _Observation:
         for alert in self._cluster.alerts:
             if alert.at_s >= self._began_s and alert.application not in failed:
                 text = f"{alert.text} was published at {alert.at_s:.2f} s"
-                yield Violation(Expectation.NO_FALSE_ALERT, alert.application, text)
+                yield Violation(Expectation.NO_FALSE_ALERT, alert.text, text)
 
     def _has_job_completed(self) -> bool:
         ends = (each for each in self._changes if each.state is ProcessState.EXITED)

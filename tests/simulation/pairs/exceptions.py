@@ -14,7 +14,7 @@ class Expectation(StrEnum):
 
 
 class Violation(NamedTuple):
-    """An expectation that a program or an application has not met."""
+    """An expectation that was not met. Its subject is a namespec, or a published failure."""
 
     expectation: Expectation
     subject: str
@@ -25,7 +25,7 @@ class Excuse(NamedTuple):
     """An exception from one expectation.
 
     Attributes:
-        cells, subject: patterns with `*`, for `failover/condition/command` and for a namespec.
+        cells, subject: patterns with `*`, for `failover/condition/command` and for a violation.
     """
 
     cells: tuple[str, ...]
@@ -42,7 +42,38 @@ class Excuse(NamedTuple):
 
 
 #: Add a row only for behaviour that an operator wants. A fault of the product does not belong here.
-EXCUSES: Final[tuple[Excuse, ...]] = ()
+EXCUSES: Final = (
+    Excuse(
+        ("*/stayed-on-drained/stop-and-start",),
+        Expectation.STILL_WORKS,
+        "shop:*",
+        "The operator has stopped the shop. `start` reports that its only host is drained.",
+    ),
+    Excuse(
+        ("*/worker-disabled/stop-and-start",),
+        Expectation.STILL_WORKS,
+        "shop:worker_1",
+        "The operator has stopped the worker, and has forbidden its start.",
+    ),
+    Excuse(
+        ("*/worker-disabled/stop-and-start",),
+        Expectation.NO_FALSE_ALERT,
+        "application shop minor_failure",
+        "The shop runs without that worker from then on.",
+    ),
+    Excuse(
+        ("*/job-running/*-update*",),
+        Expectation.STILL_WORKS,
+        "shop:report",
+        "The release replaces the job, and half a run may not be safe to repeat.",
+    ),
+    Excuse(
+        ("*/job-running/good-update*", "*/job-running/stop-and-start"),
+        Expectation.NO_FALSE_ALERT,
+        "alarm shop DEGRADED",
+        "The command has killed a run of the job, so today's report is missing.",
+    ),
+)
 
 
 def unexcused(cell: str, violations: list[Violation]) -> list[Violation]:

@@ -19,7 +19,7 @@ from tests.simulation.pairs.files import Release, parsed
 #: This outlasts the time after which a bad release crashes.
 HEALTHY_TIME_S: Final = 4
 #: The `--timeout` of an update. It allows for a slow worker and a reboot.
-TIMEOUT_S: Final = 45
+TIMEOUT_S: Final = 30
 #: A command that takes longer hangs.
 COMMAND_LIMIT_S: Final = 400.0
 

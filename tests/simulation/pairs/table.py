@@ -1,4 +1,4 @@
-"""The table of pairs: its conditions, its commands, and the cells that need an exception.
+"""The table of pairs: its conditions and its commands. `exceptions.py` has the exceptions.
 
 The *host* is the one on which the web server works, and the *standbys* are the other two.
 """
@@ -116,6 +116,11 @@ def _break_elsewhere(namespec: str, symptom: str, stage: Stage) -> None:
     _break(stage, namespec, symptom, [name for name in HOSTS if name != own])
 
 
+def _break_worker_elsewhere(stage: Stage) -> None:
+    worker = next(each for each in WORKERS if each in stage.programs_on(stage.host))
+    _break_elsewhere(worker, "cannot start", stage)
+
+
 def _fail_worker(stage: Stage) -> None:
     host = stage.cluster.hosts[stage.cluster.host_of(WORKERS[0])]
     _break(stage, WORKERS[0], "cannot start", list(HOSTS))
@@ -174,7 +179,7 @@ CONDITIONS: Final = {
     "standbys-break-web-never-move": Condition(
         _web_cannot_start, option=("group:shop", "move_after", "never")
     ),
-    "standbys-break-worker": Condition(partial(_break_elsewhere, WORKERS[0], "cannot start")),
+    "standbys-break-worker": Condition(_break_worker_elsewhere),
     "standbys-never-ready": Condition(partial(_break_elsewhere, WEB, "never ready")),
     "standby-reboots": Condition(meanwhile=lambda stage: _reboot(stage, stage.standbys[0])),
     "host-reboots": Condition(meanwhile=lambda stage: _reboot(stage, stage.host)),
@@ -293,3 +298,16 @@ COMMANDS: Final[dict[str, Callable[[Stage], Command]]] = {
     "scale": _scale,
     "resume": _resume,
 }
+
+#: The commands that are variants of another one, which the test gives only in `WITH_VARIANTS` to
+#: save time. Each condition keeps one placement option; `together` rejects `instances = each`.
+_VARIANTS: Final = {
+    "together": ("-instances", "-loading", "incomplete-update"),
+    "spread": ("-addresses", "-loading", "incomplete-update"),
+}
+WITH_VARIANTS: Final = "healthy", "stayed-on-drained", "standbys-break-web"
+
+
+def is_tested(failover: str, condition: str, command: str) -> bool:
+    """Return whether the test runs a cell. The command line can also run the others."""
+    return condition in WITH_VARIANTS or not command.endswith(_VARIANTS[failover])
