@@ -100,7 +100,7 @@ def _in_child(work: Callable[[], Outcome]) -> Outcome:
 def _result_or_traceback(work: Callable[[], Outcome]) -> Outcome | str:
     try:
         return work()
-    except Exception:
+    except Exception:  # noqa: BLE001  # the parent raises it again
         return traceback.format_exc()
 
 

@@ -65,7 +65,7 @@ class ConfiguredSupervisord(DeployingSupervisord):
     def _written(self, group: str) -> Any:
         real = parsed(self._host.release)[group]
         processes = [_definition(each) for each in real.process_configs]
-        config = cast(Any, ProcessGroupConfig)(None, group, real.priority, processes)
+        config = cast(Any, ProcessGroupConfig)(None, group, 999, processes)
         vars(config).update(_plugin_attributes(real), version=self._host.release)
         return config
 
