@@ -127,6 +127,9 @@ class Operator:
                 return self._verify(step)
             case handlers.Computation():
                 return self._finish(step.work())
+            case handlers.Checked():
+                step.check()
+                return self._finish(step.command)
         return step
 
     def _verify(self, step: handlers.Verified) -> object:
