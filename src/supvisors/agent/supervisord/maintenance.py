@@ -22,6 +22,7 @@ import msgspec
 
 from supvisors import __version__
 from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
+from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
 from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
@@ -71,8 +72,17 @@ class HostMaintenance:
                 )
             return await self._check
 
-        done = await do(action)
-        if action != "reread" or done.fault:
+        if action != "reread":
+            return await do(action)
+
+        try:
+            return await self._reread(do)
+        except TapError as error:  # it loads nothing, so there is no uncertain outcome to report
+            return _failed(f"it cannot reread its files: {error}")
+
+    async def _reread(self, do: CallPlugin) -> DoneFrame:
+        done = await do("reread")
+        if done.fault:
             return done
 
         read = json.loads(done.result)
