@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from xmlrpc.client import Fault
 
 import pytest
 
@@ -80,6 +81,25 @@ def test_only_cluster_update_changes_adopted_rules(hosts: LiveCluster, tmp_path:
     assert rule(hosts)["expected_loading"] == 10
     assert rpc.get_application_rules("web")["source"].startswith("alpha:/")
     assert [len(starts(tmp_path, name)) for name in ("web", "mail", "bad")] == [1, 1, 0]
+
+
+def test_start_directly_after_supervisorctl_update_waits_for_the_rules(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    members = program("api") + program("report", "schedule = 0 0 29 2 *")
+    group = "[group:shop]\nprograms = api, report\nfailover = together\n"
+    shop = group + members.replace("failover = spread\n", "")
+    write(hosts, program("web") + shop + program("bad", "loading = x"), "beta")
+    hosts.by_name["beta"].ctl("update")
+    rpc = hosts.by_name["alpha"].rpc().supvisors
+
+    rpc.start_programs("shop")
+    with pytest.raises(Fault) as raised:
+        rpc.start_programs("bad")
+
+    assert_mentions(raised.value.faultString, "supervisord.conf:", "'x'", "cluster update")
+    wait_for(lambda: starts(tmp_path, "api"), hosts.logs)
+    assert [starts(tmp_path, name) for name in ("api", "report", "bad")] == [["beta"], [], []]
 
 
 def test_rules_are_reverted_and_do_not_judge_the_old_release(

@@ -135,6 +135,9 @@ class _NoFiles:
     ) -> None:
         """Return no change, because these hosts have no Supervisor files."""
 
+    def has_removed(self, group: str) -> bool:
+        return False
+
     def source_of(self, application: str) -> str:
         return ""
 

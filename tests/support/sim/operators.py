@@ -486,6 +486,9 @@ class _RulesFile:
             previous_sections=stored.sections,
         )
 
+    def has_removed(self, group: str) -> bool:
+        return False
+
     def source_of(self, application: str) -> str:
         return ""
 

@@ -51,7 +51,8 @@ class CommandRejectedError(Exception):
     Attributes:
         fault: the name of the fault in Supervisor's `Faults`.
         text: the message for the user, with the cause and a hint.
-        not_yet: there is no master, but one is being elected, so the command can be repeated.
+        not_yet: the command can be repeated, because a master is being elected, or the rules of a
+            new group are being stored.
     """
 
     def __init__(self, fault: str, text: str, *, not_yet: bool = False) -> None:
@@ -135,6 +136,9 @@ class RulesChecker(Protocol):
         is_adoption: bool,
     ) -> CheckedRules | None:
         """Validate the rules with the hosts' rule options; return None if nothing changes."""
+
+    def has_removed(self, group: str) -> bool:
+        """Return whether an update has removed the rule options of a group."""
 
     def source_of(self, application: str) -> str:
         """Return the file and line of an application's rules, or '' if it has none."""

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.new_groups import check_rules_known, check_stop_lasts
 from supvisors.api.roles import Role
 from supvisors.api.table import HEALTHY_TIME_MAX_S
 from supvisors.core import rejections
@@ -92,6 +93,8 @@ def start_any_process(
     _check_start(context)
 
     candidates = list(filter(matches, _names(context.view.processes)))
+    for group in dict.fromkeys(name.partition(":")[0] for name in candidates):
+        check_rules_known(context, group)
     _check_role(context, candidates, extra_args)
     keeps = _keeps_args(context, candidates, extra_args)
 
@@ -132,6 +135,7 @@ def _start(
 
 def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bool]:
     """Stop processes on every host where they run."""
+    check_stop_lasts(context, named)
     targets = _names(_unordered(context, named))
     _check_not_internal(targets)
     if not any(_is_present(context, name) or _may_start(context, name) for name in targets):
@@ -215,6 +219,7 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
 
     A process that runs on several hosts need not be running there; it is then kept stopped.
     """
+    check_stop_lasts(context, named)
     statuses = _unordered(context, named)
     lookup.check_address(context.addresses, address)
     _check_no_agent(_names(statuses))
@@ -246,6 +251,7 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
     For a group, move all of its single-instance processes that are running, are being retried, or
     wait for a host that is shut down.
     """
+    check_rules_known(context, named)
     statuses = _without_jobs(context, lookup.processes(context.view, named))
     singles = (each for each in statuses if not _has_replicas(context, each))
     movable = [each for each in singles if each.addresses or _is_coming_back(context, each)]
@@ -469,6 +475,7 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     Raises:
         CommandRejectedError: no process matches, or all matching ones are disabled.
     """
+    check_rules_known(context, named)
     targets = _names(_without_jobs(context, _unordered(context, named)))
     enabled = tuple(
         n for n in targets if lookup.desired_state(context.view, "process", n) != "disabled"
@@ -553,6 +560,7 @@ def _processes_of(context: CommandContext, application: str) -> list[ProcessStat
 def _check_managed(context: CommandContext, application: str) -> None:
     """Reject an application that is unknown or has no rules."""
     lookup.application(context.view, application)
+    check_rules_known(context, application)
     if not context.rules.is_managed(application):
         raise CommandRejectedError(
             "FAILED",

@@ -6,6 +6,7 @@ from typing import Final
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.new_groups import check_rules_known
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request
 from supvisors.domain.notice import APPLICATION_PAUSED
@@ -21,6 +22,7 @@ def pause(context: CommandContext, applications: str, reason: str) -> Deferred[b
 
     names = _names(context, applications)
     for name in names:
+        check_rules_known(context, name)
         if not context.rules.is_managed(name):
             raise CommandRejectedError(
                 "FAILED",

@@ -18,6 +18,7 @@ from supvisors.agent.handlers.context import (
     Parallel,
     Verified,
 )
+from supvisors.agent.handlers.new_groups import check_rules_known
 from supvisors.agent.handlers.outcome import UP_STATES, StateVerifier
 from supvisors.api.results import ControlBody
 from supvisors.api.table import exclusive_pair
@@ -138,6 +139,7 @@ def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferre
     if not names:
         text = unknown_name("program", name, set(programs.values()), programs)
         raise CommandRejectedError("BAD_NAME", text)
+    check_rules_known(context, group)
     if not context.rules.is_managed(group):
         raise CommandRejectedError(
             "FAILED",

@@ -24,8 +24,8 @@ from supvisors.storage.saved_records import SavedRecords
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
 SAVE_TIMEOUT_S: Final = 4.0
 SAVE_POLL_S: Final = 0.05
-#: How long a command is repeated while the master changes. Without `wait`, the reply must arrive
-#: before the shortest timeout of a caller.
+#: How long a command is repeated after an error with `not_yet`. Without `wait`, the reply must
+#: arrive before the shortest timeout of a caller.
 MASTER_WAIT_S: Final = 30.0
 MASTER_SHORT_WAIT_S: Final = 7.0
 MASTER_POLL_S: Final = 0.2
@@ -71,7 +71,7 @@ class Invocation:
         self.send(result=result, fault=fault, text=text)
 
     def fail(self, error: handlers.CommandRejectedError | CompleteRequest) -> None:
-        """Send a fault to the caller, unless the command can wait for a change of master."""
+        """Send a fault to the caller, unless the command can wait for a master or for rules."""
         reply = partial(self.reply, fault=error.fault, text=error.text)
         if error.not_yet:
             self.repeat(reply)

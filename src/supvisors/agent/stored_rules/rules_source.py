@@ -310,6 +310,10 @@ class RulesSource:
             return []  # the preview of the rules reports the error
         return describe_starts(rules, {name: modes[name] for name in changed if name in modes})
 
+    def has_removed(self, group: str) -> bool:
+        """Return whether an update has removed the rule options of a group."""
+        return self.sections.groups.get(group) == ()
+
     def source_of(self, application: str) -> str:
         """Return the file and line of an application's rules, or '' if it has none."""
         rules = self._active()
