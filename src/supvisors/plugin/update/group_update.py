@@ -2,6 +2,7 @@
 
 The master repeats each `StepCommand`, and may die between any two. Once loading has begun, it
 continues without the master and without the agent, and so does the reversal after a failure.
+`stages.py` has the stages and their transitions.
 
 Nothing here survives a restart or a reload of supervisord, which loads the files. The master's
 next command then tests what has been loaded, and the master reports a release that should not be.
@@ -12,7 +13,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final
 
 from supervisor.options import ProcessGroupConfig
@@ -35,6 +35,7 @@ from supvisors.plugin.update.reading import (
     report_loaded_sections,
     reported_digest,
 )
+from supvisors.plugin.update.stages import REVERSAL, TRIAL, Event, Progress, Stage
 from supvisors.plugin.update.trial import Trial, condition
 
 if TYPE_CHECKING:
@@ -49,21 +50,6 @@ FORGOTTEN_AFTER_S: Final = 600
 _EARLIER_MAX: Final = 16
 
 
-class _Stage(Enum):
-    """How far this host has come in a deployment."""
-
-    #: It knows the changes, and has loaded none of them.
-    PREPARED = auto()
-    #: It is loading the release, or testing it.
-    TRIAL = auto()
-    CONFIRMED = auto()
-    #: It is loading the previous definitions, or waiting until they work.
-    REVERTING = auto()
-    REVERTED = auto()
-    #: The deployment has ended without a reversal, and the release may be failing.
-    KEPT = auto()
-
-
 @dataclass
 class _Step:
     """This host's part in one deployment.
@@ -73,8 +59,6 @@ class _Step:
         planned: the changes that the files had at the first command.
         previous: the configuration to which each group reverts, or None for a group that is new.
         interrupted: the processes that were running when the deployment stopped them.
-        is_pinned: the master keeps the programs of its groups on this host when they fail.
-        is_settled: the master has started all that it had to, since the last group was loaded.
         failure, output: why the release has failed, and the end of the failed program's output.
         revert_failure: why the previous definitions do not work either.
         attended_s: when the last command arrived, or when the host last had no master.
@@ -83,17 +67,19 @@ class _Step:
 
     command: StepCommand
     trial: Trial
-    stage: _Stage = _Stage.PREPARED
+    progress: Progress
     planned: list[GroupChange] = field(default_factory=list)
     previous: dict[str, ProcessGroupConfig | None] = field(default_factory=dict)
     interrupted: set[ProcessHooks] = field(default_factory=set)
-    is_pinned: bool = False
-    is_settled: bool = False
     failure: str = ""
     output: str = ""
     revert_failure: str = ""
     attended_s: float = 0.0
     failing_s: float = 0.0
+
+    @property
+    def stage(self) -> Stage:
+        return self.progress.stage
 
     @property
     def groups(self) -> list[str]:
@@ -118,7 +104,8 @@ class GroupUpdate:
         self._soon = soon
 
         # Deployment 0 is a placeholder, which has ended.
-        self._step = _Step(StepCommand(0, StepAction.KEEP), Trial(runs.tracker), _Stage.KEPT)
+        ended = Progress(Stage.KEPT, is_pinned=False)
+        self._step = _Step(StepCommand(0, StepAction.KEEP), Trial(runs.tracker), ended)
         self._earlier: deque[int] = deque(maxlen=_EARLIER_MAX)
         self._loading: Loading | None = None
         self._is_hooked = False
@@ -158,12 +145,16 @@ class GroupUpdate:
             self._revert()
         elif command.action is StepAction.KEEP:
             self._keep()
-        elif step.stage is _Stage.PREPARED and self._may_load(command.action):
+        elif self._may_load(command.action):
             self._load()
 
-        loaded = tuple(reported_digest(self._loaded_config(name)) for name in command.groups)
-        step.is_settled |= command.settled == loaded and not self._waiting
-        self._conclude()
+        # One command can take the host through several stages, as when it only has to confirm.
+        if self._has_settled():
+            step.progress.transition(Event.SETTLE)
+        if self._may_confirm():
+            self._conclude(Event.CONFIRM)
+        elif self._is_reversal_over():
+            self._conclude(Event.END_REVERSAL)
         return self._report()
 
     # --- the steps -------------------------------------------------------------------------
@@ -172,15 +163,18 @@ class GroupUpdate:
         earlier = self._step
         earlier.trial.end_tests()
         self._earlier.append(earlier.command.deployment)
-        step = self._step = _Step(command, Trial(self._tracker))
+
+        # The earlier release may still be failing, and must not spread to other hosts meanwhile.
+        progress = Progress(Stage.PREPARED, is_pinned=earlier.progress.is_pinned)
+        step = self._step = _Step(command, Trial(self._tracker), progress)
 
         # The earlier release has not succeeded, so a reversal returns to the one before it.
-        is_unfinished = earlier.stage in (_Stage.PREPARED, _Stage.TRIAL, _Stage.REVERTING)
+        is_unfinished = earlier.stage in (Stage.PREPARED, *TRIAL, *REVERSAL)
         if is_unfinished or earlier.command.deployment == command.replaces:
             step.previous = earlier.previous
             step.interrupted = earlier.interrupted
-        step.is_pinned = earlier.is_pinned
 
+        # A host that returns after the end of a deployment has nothing to load.
         if command.action not in (StepAction.REVERT, StepAction.KEEP):
             reading = self._read_previewed()
             step.planned = reading.changes if reading is not None else []
@@ -201,8 +195,15 @@ class GroupUpdate:
         return reading
 
     def _may_load(self, action: StepAction) -> bool:
-        if action is StepAction.PREPARE or self._step.failure:
+        step = self._step
+        if not step.progress.accepts(Event.LOAD):
             return False
+
+        # It is another host's turn, or this host's files are not those of the preview.
+        if action is StepAction.PREPARE or step.failure:
+            return False
+
+        # The master takes this host for a standby, but a failover may have brought programs here.
         if action is StepAction.LOAD_IF_IDLE:
             report = self._pending_report()
             return not report.restarts and not report.is_active
@@ -223,7 +224,7 @@ class GroupUpdate:
         for change in changes:
             step.previous.setdefault(change.name, change.old)
 
-        step.stage = _Stage.TRIAL
+        step.progress.transition(Event.LOAD)
         self._begin_loading(changes, loaded_early)
 
     def _loaded_early(self) -> list[ProcessHooks]:
@@ -235,10 +236,11 @@ class GroupUpdate:
 
     def _revert(self) -> None:
         step = self._step
-        if step.stage in (_Stage.REVERTING, _Stage.REVERTED):
+        if not step.progress.accepts(Event.REVERT):
             return
         step.output = step.output or step.trial.last_output()
 
+        # A group whose stop was interrupted still has its old definition, but must start again.
         touched = {hooks.group for hooks in step.interrupted}
         changes = [
             self._change(name, old)
@@ -250,41 +252,60 @@ class GroupUpdate:
                 "warn", f"reverting the update: {step.failure or 'the master has requested it'}"
             )
 
-        step.stage = _Stage.REVERTING
+        step.progress.transition(Event.REVERT)
         self._begin_loading(changes, [])
 
     def _keep(self) -> None:
         step = self._step
-        if step.stage in (_Stage.KEPT, _Stage.REVERTED):
+        if not step.progress.accepts(Event.KEEP):
             return
 
         step.output = step.output or step.trial.last_output()
         step.trial.end_tests()
-        step.stage = _Stage.KEPT
+        step.progress.transition(Event.KEEP)
         step.failing_s = self._tracker.now_s()
         self._report_stages()
 
-    def _conclude(self) -> None:
-        """End the trial of the release or of the previous definitions, if it is over."""
+    def _has_settled(self) -> bool:
+        """Return whether the master's command shows that it has started what is loaded now."""
         step = self._step
-        command = step.command
+        if not step.progress.accepts(Event.SETTLE) or self._waiting:
+            return False
+        loaded = tuple(reported_digest(self._loaded_config(name)) for name in step.command.groups)
+        return step.command.settled == loaded
 
-        if step.stage is _Stage.TRIAL and command.action is StepAction.CONFIRM:
-            # A failover may be about to start an untested program here.
-            if command.settled is None or self._trial_report().state is not StepState.PASSED:
-                return
-            step.stage = _Stage.CONFIRMED
-        elif step.stage is _Stage.REVERTING and not self._waiting:
-            # Without a change, there is nothing that the master would have to start.
-            is_started = step.is_settled or not step.previous
-            if not step.revert_failure and (not is_started or step.trial.waiting_for()):
-                return
-            step.stage = _Stage.REVERTED
-        else:
-            return
+    def _may_confirm(self) -> bool:
+        step = self._step
+        if not step.progress.accepts(Event.CONFIRM):
+            return False
 
-        step.trial.end_tests()
-        step.is_pinned = False
+        # Other hosts have yet to pass.
+        if step.command.action is not StepAction.CONFIRM:
+            return False
+
+        # A failover may be about to start an untested program here.
+        if step.command.settled is None:
+            return False
+        return self._trial_report().state is StepState.PASSED
+
+    def _is_reversal_over(self) -> bool:
+        step = self._step
+        if not step.progress.accepts(Event.END_REVERSAL) or self._waiting:
+            return False
+
+        # The previous definitions fail too, so waiting would only delay the report.
+        if step.revert_failure:
+            return True
+
+        # The master has yet to start the programs. A host that has loaded nothing has none.
+        if step.stage is Stage.REVERTING and step.previous:
+            return False
+        return not step.trial.waiting_for()
+
+    def _conclude(self, event: Event) -> None:
+        """End the trial of the release or of the previous definitions."""
+        self._step.progress.transition(event)
+        self._step.trial.end_tests()
         self._report_stages()
 
     def _change(self, name: str, new: ProcessGroupConfig | None) -> GroupChange:
@@ -299,15 +320,13 @@ class GroupUpdate:
         step.trial = Trial(self._tracker, unchanged, step.command.were_failing)
         step.trial.take_tests(earlier_trial)
         step.trial.watch(hooks for hooks in retested if hooks not in outdated)
-        step.is_pinned = True
-        step.is_settled = False
 
         self._loading = Loading(
             self._supervisord,
             changes,
             interrupted=step.interrupted,
             failing=lambda change: self._failing(change.restarted),
-            is_reversal=step.stage is _Stage.REVERTING,
+            is_reversal=step.stage in REVERSAL,
             now_s=self._tracker.now_s,
         )
         self._report_stages()
@@ -317,18 +336,18 @@ class GroupUpdate:
 
     def _report(self) -> StepReport:
         step = self._step
-        if step.stage is _Stage.PREPARED:
+        if step.stage is Stage.PREPARED:
             return replace(self._pending_report(), failure=step.failure)
-        if step.stage is _Stage.TRIAL:
+        if step.stage in TRIAL:
             return replace(self._trial_report(), failure=step.failure)
-        if step.stage is _Stage.CONFIRMED:
+        if step.stage is Stage.CONFIRMED:
             return step.trial.results(StepState.CONFIRMED)
-        if step.stage is _Stage.REVERTING:
+        if step.stage in REVERSAL:
             return replace(self._trial_report(), state=StepState.REVERTING, failure=step.failure)
 
         # After a success, the master ignores the state of a host that keeps what it has loaded.
         return StepReport(
-            StepState.REVERTED if step.stage is _Stage.REVERTED else StepState.FAILED,
+            StepState.REVERTED if step.stage is Stage.REVERTED else StepState.FAILED,
             failure=step.failure,
             revert_failure=step.revert_failure,
             has_other_files=not self.comparison.agrees(step.groups),
@@ -366,11 +385,14 @@ class GroupUpdate:
 
         if waiting_for := step.trial.waiting_for():
             return StepReport(StepState.STARTING, waiting_for, is_slow=step.trial.has_init_job())
-        if not step.is_settled:
+
+        # A stopped program may be about to start again, which only the master knows.
+        if step.stage in (Stage.LOADING, Stage.REVERTING):
             return StepReport(StepState.STARTING)
 
+        # A release may crash soon after its start. The previous definitions need no such test.
         healthy_time_s = step.command.healthy_time_s
-        if step.stage is _Stage.TRIAL and (recent := step.trial.working_for_less(healthy_time_s)):
+        if step.stage is Stage.TESTING and (recent := step.trial.working_for_less(healthy_time_s)):
             groups = ", ".join(sorted({hooks.group for hooks in recent})[:3])
             return StepReport(StepState.TESTING, f"{groups} to stay up for {healthy_time_s} s")
         return step.trial.results(StepState.PASSED)
@@ -380,19 +402,22 @@ class GroupUpdate:
         step = self._step
         stages: dict[str, UpdateStage] = {}
 
-        if step.is_pinned:
+        # A release that fails here must not be tried on the next host by a failover.
+        if step.progress.is_pinned:
             members = (hooks for name in step.groups for hooks in self._members(name))
             stages |= dict.fromkeys(namespecs(members), UpdateStage.TRIAL)
 
-        if step.stage in (_Stage.PREPARED, _Stage.TRIAL):
+        # The release removes these programs, but may still be reverted.
+        if step.stage in (Stage.PREPARED, *TRIAL):
             removed = (hooks for each in step.planned for hooks in each.removed)
             stages |= dict.fromkeys(namespecs(removed), UpdateStage.REMOVAL)
 
+        # These programs are stopping, or must stay stopped until their group has been loaded.
         for change in self._waiting:
             stages |= dict.fromkeys(namespecs(change.outdated), UpdateStage.REPLACEMENT)
 
             # What the release has removed is about to return.
-            if step.stage is _Stage.REVERTING:
+            if step.stage in REVERSAL:
                 stages |= dict.fromkeys(change.added, UpdateStage.REPLACEMENT)
 
         self._tracker.programs.set_stages(stages)
@@ -408,7 +433,7 @@ class GroupUpdate:
         abort = self._guard.wrap(self._abort, None)
 
         def tick_and_advance(*arguments: Any, **options: Any) -> None:
-            if (self._step.is_pinned or self._waiting) and not advance():
+            if (self._step.progress.is_pinned or self._waiting) and not advance():
                 abort("internal error in supervisord; see its log")
             tick(*arguments, **options)
 
@@ -427,9 +452,11 @@ class GroupUpdate:
 
         problem = self._advance_loading()
         if not self._tracker.conditions.has_master:
+            # The quorum is lost, or the agent is down. The programs must not wait for its return.
             step.attended_s = self._tracker.now_s()
             self._start_without_master()
         elif self._tracker.now_s() > step.attended_s + FORGOTTEN_AFTER_S:
+            # The master has lost its record of the deployment, so no command will end it.
             self._keep()
 
         # `supervisorctl update` has loaded something newer, which no reversal may undo.
@@ -438,11 +465,14 @@ class GroupUpdate:
 
         step.trial.check()
         problem = problem or step.trial.failure
-        if step.stage is _Stage.KEPT:
+        if step.stage is Stage.KEPT:
+            # With `--no-revert`, a failed release stays loaded.
             self._unpin_once_working()
-        elif step.stage is _Stage.REVERTING:
+        elif step.stage in REVERSAL:
+            # There is nothing further to return to, so a failure is only reported.
             step.revert_failure = step.revert_failure or problem
-        elif step.stage is _Stage.TRIAL and problem:
+        elif step.stage in TRIAL and problem:
+            # A program of the release has failed, or a group could not be loaded.
             step.failure = step.failure or problem
 
             # Without the agent, nothing would start the programs that the reversal stops. Until
@@ -475,7 +505,7 @@ class GroupUpdate:
             members = self._members(name)
 
             # The new release must not overtake its migration, which only the master starts.
-            if step.stage is not _Stage.REVERTING and any(map(self._is_due_init_job, members)):
+            if step.stage not in REVERSAL and any(map(self._is_due_init_job, members)):
                 continue
             for hooks in members:
                 if self._tracker.resume_after_update(hooks.namespec):
@@ -490,7 +520,9 @@ class GroupUpdate:
     def _handle_loaded(self, change: GroupChange, loaded: list[ProcessHooks]) -> None:
         step = self._step
         step.trial.add(loaded, step.interrupted.intersection(change.outdated))
-        if step.stage is _Stage.TRIAL:
+
+        # A process that has only new checks keeps running, and must pass them during the trial.
+        if step.stage in TRIAL:
             step.trial.test(change.rechecked)
         else:
             step.trial.end_tests(change.name)
@@ -507,13 +539,14 @@ class GroupUpdate:
         if self._waiting or step.trial.is_failing():
             step.failing_s = now_s
         elif not step.failure or now_s > step.failing_s + KEPT_TRIAL_S:
-            step.is_pinned = False
+            # The release has never failed on this host, or has worked for long enough since.
+            step.progress.transition(Event.UNPIN)
             self._report_stages()
 
     def _abort(self, problem: str) -> None:
         step = self._step
         step.failure = step.failure or problem
-        step.is_pinned = False
+        step.progress.transition(Event.UNPIN)
         self._loading = None
         self._report_stages()
         self._guard.log("warn", f"the update was interrupted: {problem}")
