@@ -159,7 +159,9 @@ class StatusPublisher:
                 else None,
             )
             if formula and (process.is_ready or not progress.is_spare):
-                value = process.is_ready or has_exited_as_expected(process.status, progress)
+                is_done = has_exited_as_expected(process.status, progress)
+                is_replaced = progress.is_replaced and not process.failed_checks
+                value = process.is_ready or is_done or is_replaced
 
         self._applications.count(process.group, process.counted, share)
         self._applications.set_operand(process.group, formula, process.name, value)

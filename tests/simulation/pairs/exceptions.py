@@ -73,6 +73,12 @@ EXCUSES: Final = (
         "alarm shop DEGRADED",
         "The command has killed a run of the job, so today's report is missing.",
     ),
+    Excuse(
+        ("spread/standby-reboots/restart", "spread/standby-reboots/stop-and-start"),
+        Expectation.NO_FALSE_ALERT,
+        "application shop m*_failure",
+        "That standby is the master. Until the next one is elected, nothing starts the programs.",
+    ),
 )
 
 

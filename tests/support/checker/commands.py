@@ -211,6 +211,28 @@ def _is_false_failure(cluster: HistoryView, command: Command, slots: list[Slot])
     return restarted > 0
 
 
+def _may_have_returned(cluster: HistoryView, slot: Slot, run: Run, drained_s: float) -> bool:
+    """Return whether a drain had failed for a program, or its colocated application, before a run.
+
+    That is so if the drain has stopped a program which then did not become ready on a new host,
+    or for which no host was left.
+    """
+    for member in cluster.members(slot.application) if cluster.is_colocated(slot) else [slot]:
+        earlier = [each for each in member.runs if each.start_s < run.start_s]
+        on_host = (each for each in earlier if each.host == run.host)
+        left_s = min((each.end_s for each in on_host if each.end_s > drained_s), default=NEVER)
+        is_job = member.rule.wait_exit
+        if left_s == NEVER and not is_job:
+            continue
+
+        elsewhere = [e for e in earlier if e.host != run.host and e.start_s > drained_s]
+        if any(member.started_s(each) == NEVER for each in elsewhere):
+            return True
+        if not elsewhere and not is_job and not cluster.can_leave(member, left_s):
+            return True
+    return False
+
+
 def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
     for slot, run in agent_starts(cluster):
         drain = cluster.drained[run.host].certainly_set(run.start_s)
@@ -220,7 +242,7 @@ def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
             and cluster.timeline.calm_after(drain.acknowledged_s) < run.start_s
             and not cluster.is_manual(slot, run)
             and not is_kept_by_pause(cluster, slot, run)
-            and not slot.unusable_hosts  # a program that fails everywhere else returns
+            and not _may_have_returned(cluster, slot, run, drain.issued_s)
         ):
             detail = f"{run} was placed on a drained host, after {drain}"
             violation = Violation(Property.COMMANDS, "drain-ignored", run.start_s, detail)
@@ -232,6 +254,7 @@ def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
                 drain is not None
                 and not (cluster.is_manual(slot, run) and run.start_s > drain.issued_s)
                 and not slot.may_be_held(cluster.now_s)
+                and not _may_have_returned(cluster, slot, run, drain.issued_s)
                 and cluster.can_leave(slot, cluster.now_s)
                 and has_requirements_met(cluster, causes, slot, cluster.now_s)
             ):

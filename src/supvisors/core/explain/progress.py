@@ -33,6 +33,7 @@ from supvisors.domain.runs import Phase
 _RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.BACK_OFF})
 #: The failures of a slot whose process can be RUNNING.
 _UNPROVEN: Final = (Reason.NOT_READY, Reason.RETRYING)
+_PLANNED_WORK: Final = (CauseKind.UPDATE, CauseKind.DRAIN, CauseKind.MOVE)
 
 
 class _Mark(IntEnum):
@@ -49,6 +50,7 @@ class _Mark(IntEnum):
     FATAL = auto()
     SPARE = auto()
     IN_TURN = auto()
+    REPLACED = auto()
 
 
 #: The outcomes of a program's slots, by mark and then by replica. No entry is empty.
@@ -163,6 +165,7 @@ class ProgressTracker:
             lacks_replica,
             _Mark.SPARE in marked,
             _Mark.IN_TURN in marked,
+            is_current and _Mark.REPLACED in marked,
         )
         return NO_PROGRESS if progress == NO_PROGRESS else progress
 
@@ -216,10 +219,14 @@ def _marks(outcome: SlotOutcome, is_ordered: bool) -> Iterator[_Mark]:
     elif is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
 
-    # A rolling restart or a drain replaces the programs one after the other.
-    is_in_turn = status.cause.at_a_time or status.cause.kind is CauseKind.DRAIN
-    if is_in_turn and status.state in UNSETTLED:
-        yield _Mark.IN_TURN
+    if status.state in UNSETTLED:
+        # A rolling restart replaces the programs one after the other.
+        if status.cause.at_a_time:
+            yield _Mark.IN_TURN
+
+        is_updated = slot.run is not None and slot.run.phase is Phase.STOPPED_BY_UPDATE
+        if is_updated or status.cause.kind in _PLANNED_WORK:
+            yield _Mark.REPLACED
 
     yield from _failure_marks(outcome)
 

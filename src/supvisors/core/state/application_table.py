@@ -57,7 +57,8 @@ class Progress(NamedTuple):
         lacks_replica: it runs, but not on every host on which it should.
         is_spare: it is above the count of its program, a higher count is starting it, or the home
             of its application does not define it.
-        is_in_turn: a rolling restart or a drain is replacing it, or is about to.
+        is_in_turn: a rolling restart is replacing it, or is about to.
+        is_replaced: an update, a drain or a move is replacing it, or is about to.
     """
 
     ordered: ApplicationState | None = None
@@ -65,6 +66,7 @@ class Progress(NamedTuple):
     lacks_replica: bool = False
     is_spare: bool = False
     is_in_turn: bool = False
+    is_replaced: bool = False
 
 
 NO_PROGRESS: Final = Progress()
@@ -113,8 +115,9 @@ def share_of(
         has_failed_check: the process is LATE or UNHEALTHY on some host.
         pool: given if the process is required, and its section has `numprocs`.
     """
+    is_stopped = status.state is ProcessState.STOPPED
     is_excused = progress.ordered is not None or (
-        progress.has_completed and status.state is ProcessState.STOPPED
+        is_stopped and (progress.has_completed or progress.is_replaced)
     )
     fails = not progress.is_spare and (
         has_failed_check or progress.lacks_replica or (not is_excused and is_missing(status, rule))
