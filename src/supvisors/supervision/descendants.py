@@ -36,11 +36,15 @@ def may_end_descendants(instruction: Instruction, run: Run | None) -> bool:
 
     This needs no system call, so it spares most unmanaged programs a delay of their exit events.
     """
-    is_controlled = instruction.is_managed or instruction.is_service or instruction.has_checks
-    return is_controlled or is_self_fenced(instruction, run)
+    return instruction.is_managed or instruction.has_checks or must_not_overlap(instruction, run)
 
 
-def is_self_fenced(instruction: Instruction, run: Run | None) -> bool:
+def must_not_overlap(instruction: Instruction, run: Run | None) -> bool:
+    """Return whether no process of a program may be left to run beside its replacement."""
+    return instruction.is_service or _is_self_fenced(instruction, run)
+
+
+def _is_self_fenced(instruction: Instruction, run: Run | None) -> bool:
     """Return whether a program has `self_fence` in its rules or in its run."""
     # A child that survived a crash during a pause would run twice after the next failover.
     return bool(instruction.self_fence_s or (run and run.self_fence_s))
@@ -66,11 +70,12 @@ class Descendants:
         self._instruction = instruction
         self._scan = scan
         self._processes = ProcessGroup(main.pid, main.descendants)
-        self._is_self_fenced = is_self_fenced(instruction, main.run)
+        self._is_self_fenced = _is_self_fenced(instruction, main.run)
+        self._must_not_overlap = must_not_overlap(instruction, main.run)
 
-        # Health checks test all of a program's processes, and no part of a program with
-        # `self_fence` may run twice. Any other program may keep a daemon in another group.
-        self._includes_other_groups = instruction.has_checks or self._is_self_fenced
+        # Health checks test all of a program's processes, and an RQ worker runs each job in a
+        # group of its own. Any other program may keep a daemon in another group.
+        self._includes_other_groups = instruction.has_checks or self._must_not_overlap
 
     def must_end(self, main_exit: MainExit) -> bool:
         """Return whether the descendants end after the main process has exited in this way."""
@@ -79,7 +84,7 @@ class Descendants:
         owns_group = instruction.has_checks or (instruction.is_managed and self._main.killasgroup)
 
         # Any other program, such as an unmanaged one, behaves as under plain Supervisor.
-        if not (owns_group or instruction.is_service or self._is_self_fenced):
+        if not (owns_group or self._must_not_overlap):
             return False
 
         # A stop of `sh -c` ends only the shell. After a drain or a crash, its child would run
@@ -97,7 +102,7 @@ class Descendants:
 
         # It may have crashed, and old workers could hold the port or pass the next checks.
         if main_exit is MainExit.UNKNOWN:
-            return self._includes_other_groups
+            return instruction.has_checks or self._is_self_fenced
 
         # An init job may have started a daemon on purpose.
         return False
@@ -105,10 +110,10 @@ class Descendants:
     def record(self, *, is_unhealthy: bool = False) -> tuple[tuple[int, int], ...]:
         """Find the descendants before a stop, and return them for `PidEntry.descendants`.
 
-        One that has left the group and closed its standard streams cannot be found later. It may
-        survive an ordinary stop, but not the stop of a program that hangs or has `self_fence`.
+        One that has left the group and closed its standard streams cannot be found later. It must
+        not survive the stop of a service, or of a program that hangs or has `self_fence`.
         """
-        if is_unhealthy or self._is_self_fenced:
+        if is_unhealthy or self._must_not_overlap:
             self._search()
         return self._processes.descendants
 
@@ -124,7 +129,7 @@ class Descendants:
             return False
 
         # With only `killasgroup`, they get no signal before SIGKILL, as in plain Supervisor.
-        if self._includes_other_groups or self._instruction.is_service or main.stopasgroup:
+        if self._includes_other_groups or main.stopasgroup:
             has_signalled_group = main_exit is MainExit.STOPPED and main.stopasgroup
             self._processes.send(main.stopsignal, skips_group=has_signalled_group)
         return True

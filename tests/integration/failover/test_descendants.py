@@ -41,7 +41,7 @@ class Row(NamedTuple):
 
 
 TABLE: Final = {
-    "service": Row("", {"group"}),
+    "service": Row("", {"group", "session"}),
     "checked": Row("readiness = log=ready", {"group", "session"}),
     "fenced": Row("self_fence = 600", {"group", "session"}),
 }

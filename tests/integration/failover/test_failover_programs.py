@@ -58,17 +58,43 @@ def test_init_job_with_autorestart_is_left_to_the_masters_back_off(host: LiveHos
     assert HOST_FAILURES_MAX <= len(lines(host)) <= limit
 
 
-def test_stop_and_crash_of_a_wrapper_end_its_group_but_no_other_session(host: LiveHost) -> None:
+def survivors(host: LiveHost) -> list[int]:
+    """Kill the children that are still alive, and return their PIDs."""
+    found = [pid for pid in lines(host) if start_time(pid) is not None]
+    for pid in found:
+        os.kill(pid, signal.SIGKILL)
+    return found
+
+
+def test_stop_and_crash_of_a_service_end_its_children_in_any_session(host: LiveHost) -> None:
     start(host, f"{CHILD}; setsid {CHILD}; wait", "stopwaitsecs = 600")
     wait_for(lambda: len(lines(host)) == 2)
     os.kill(host.wait_state("shop", "RUNNING")["pid"], signal.SIGKILL)
     wait_for(lambda: len(lines(host)) == 4)
     host.wait_state("shop", "RUNNING")
     host.ctl("stop", "shop")
-    survivors = [pid for pid in lines(host) if start_time(pid) is not None]
-    for pid in survivors:
-        os.kill(pid, signal.SIGKILL)
-    assert survivors == lines(host)[1::2]
+    assert survivors(host) == []
+
+
+def test_stop_of_a_service_ends_a_child_that_has_closed_its_streams(host: LiveHost) -> None:
+    start(host, f"setsid </dev/null >/dev/null 2>&1 {CHILD}; wait", "stopwaitsecs = 600")
+    host.wait_state("shop", "RUNNING")
+    host.ctl("stop", "shop")
+    assert survivors(host) == []
+
+
+def test_stop_of_a_program_without_rules_leaves_its_children_as_supervisor_does(
+    host: LiveHost,
+) -> None:
+    (host.directory / "lines").touch()
+    host.write(
+        f'[program:shop]\ncommand = sh -c "{CHILD}; setsid {CHILD}; wait"\ndirectory = %(here)s\n',
+        f"address_list = alpha\nevent_port = {host.event_port}",
+    )
+    host.start()
+    wait_for(lambda: len(lines(host)) == 2, host.agent_log)
+    host.ctl("stop", "shop")
+    assert survivors(host) == lines(host)
 
 
 def test_program_that_never_starts_has_one_lasting_warning_with_its_error(host: LiveHost) -> None:

@@ -49,8 +49,8 @@ from supvisors.supervision import fence_guard
 from supvisors.supervision.descendants import (
     Descendants,
     MainExit,
-    is_self_fenced,
     may_end_descendants,
+    must_not_overlap,
 )
 from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.conditions import Rejection
@@ -173,7 +173,7 @@ class RunControl:
         self._read_renewals = guard.wrap(read_renewals, None)
         self._socket_directory = socket_directory
         self._on_trigger = on_trigger
-        #: The UNHEALTHY and self-fenced processes that are being stopped, with their descendants.
+        #: The processes whose descendants were found before their stop, with those descendants.
         self._families: dict[ProcessHooks, Descendants] = {}
         #: All restarts in one iteration of supervisord's loop share one scan of /proc.
         self._tree: ProcessTree | None = None
@@ -657,7 +657,7 @@ class RunControl:
         return restarts
 
     def _observe_stop(self, hooks: ProcessHooks, state: int) -> None:
-        if state == ProcessStates.STOPPING and self._is_self_fenced(hooks.namespec):
+        if state == ProcessStates.STOPPING and self._must_not_overlap(hooks.namespec):
             self._record_family(hooks)
         elif state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
             self._check_gone(hooks.namespec)
@@ -714,8 +714,8 @@ class RunControl:
         if len(self._remainders) == 1:
             self._schedule_poll()
 
-    def _is_self_fenced(self, namespec: str) -> bool:
-        return is_self_fenced(self.tracker.instruction(namespec), self.tracker.run(namespec))
+    def _must_not_overlap(self, namespec: str) -> bool:
+        return must_not_overlap(self.tracker.instruction(namespec), self.tracker.run(namespec))
 
     def _record_family(self, hooks: ProcessHooks, *, is_unhealthy: bool = False) -> None:
         """Find a process's descendants before it is stopped, while it is still their ancestor."""
