@@ -213,6 +213,21 @@ def test_the_order_holds_in_an_update_and_in_a_shutdown(tmp_path: Path) -> None:
         assert shop.journal("stopping", "end") == [f"{each} v2 alpha" for each in stops]
 
 
+@pytest.mark.timers({"plugin.control.stop_order.ORDERED_SHUTDOWN_MAX_S": 3})
+def test_a_busy_worker_delays_only_its_own_replacement_in_a_shutdown(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db migrate web worker") as shop:
+        shop.write()
+        (tmp_path / "worker0.busy").touch()
+        shop.hosts.signal_supervisord("alpha", signal.SIGTERM)
+        shop.wait("start web v1 beta")
+        assert shop.starts() == [f"start {name} v1 beta" for name in ("db", "migrate", "web")]
+        assert "end worker0 v1 alpha" not in shop.journal()
+
+        (tmp_path / "worker0.busy").unlink()
+        shop.wait("start worker0 v1 beta")
+        assert shop.journal()[-2:] == ["end worker0 v1 alpha", "start worker0 v1 beta"]
+
+
 def test_init_jobs_run_only_if_they_have_changed_or_failed(tmp_path: Path) -> None:
     with open_shop(tmp_path, "db migrate web", count=1) as shop:
         shop.write(web="v2")

@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.domain.model import ApplicationRule, Distribution, StartingStrategy
 from tests.support.checker.builder import Builder, rule, with_rule
-from tests.support.checker.history import Action, Ending
+from tests.support.checker.history import Action, Ending, Section
 
 DB = "shop:db"
 WEB = "shop:web"
@@ -29,6 +29,28 @@ def test_colocated_programs_start_in_one_place(
     history.run(DB, "alpha", 1)
     history.run(WEB, host, 5)
     assert history.violations() == expected
+
+
+@pytest.mark.parametrize(
+    ("required", "stop_wait_s", "ending", "is_split"),
+    [
+        (False, 60.0, Ending.SHUT_DOWN, False),
+        (True, 60.0, Ending.SHUT_DOWN, True),
+        (False, 10.0, Ending.SHUT_DOWN, True),
+        (False, 60.0, Ending.UPDATED, True),
+    ],
+)
+def test_only_a_busy_optional_worker_may_stay_behind_and_only_in_a_shutdown(
+    required: bool, stop_wait_s: float, ending: Ending, is_split: bool
+) -> None:
+    history = Builder(
+        {DB: rule(1), WEB: rule(1, has_failover=True, required=required)},
+        sections={WEB: Section(WEB, stop_wait_s=stop_wait_s)},
+    )
+    with_rule(history, ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE))
+    history.run(WEB, "alpha", 1, 50, ending).stopping_s = 10
+    history.run(DB, "beta", 20)
+    assert ("placement/split" in history.violations()) == is_split
 
 
 @pytest.mark.parametrize(

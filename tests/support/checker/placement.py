@@ -35,6 +35,13 @@ def _repeats_manual_start(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     return earlier[-1].end_s < cluster.timeline.calm_after(earlier[-1].start_s)
 
 
+def _finishes_during_shutdown(cluster: HistoryView, slot: Slot, run: Run, at_s: float) -> bool:
+    """Return whether a run is a busy, optional worker that its host's shutdown is stopping."""
+    is_slow = slot.section.stop_wait_s > cluster.deadlines.stop_timeout_s
+    is_optional = slot.rule.has_failover and not (slot.rule.required or slot.rule.wait_exit)
+    return is_slow and is_optional and run.ending is Ending.SHUT_DOWN and run.stopping_s <= at_s
+
+
 def _check_home(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     """Check that a colocated program starts where another program of its application is alive."""
     if not cluster.is_colocated(slot):
@@ -46,7 +53,11 @@ def _check_home(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> N
         for other in member.runs
         if member is not slot and other.start_s <= at_s
     ]
-    alive = [(member, other) for member, other in others if other.is_alive(at_s)]
+    alive = [
+        (member, other)
+        for member, other in others
+        if other.is_alive(at_s) and not _finishes_during_shutdown(cluster, member, other, at_s)
+    ]
     place = cluster.place(slot, run.host)
     # The start may have been decided while a program that has just ended was still there.
     recent = (other for _, other in others if cluster.reported_s(other, other.end_s) >= at_s)

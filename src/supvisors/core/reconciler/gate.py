@@ -25,7 +25,7 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.runs import restart_cause
+from supvisors.core.reconciler.runs import is_lingering, restart_cause
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import StartingFailureStrategy
 from supvisors.domain.runs import Phase
@@ -69,7 +69,7 @@ def _apply_gate(draft: Draft) -> None:
     draft.put(*halted_outcomes(cluster, draft.outcomes))
 
     outcomes = draft.outcomes
-    gate = _Gate(application, outcomes)
+    gate = _Gate(cluster, application, outcomes)
     for outcome in sorted(outcomes, key=lambda each: each.slot.rule.start_order):
         status = gate.holds(outcome) or _retry_on_follower(cluster, application, outcome)
         if status is not None:
@@ -81,7 +81,9 @@ def _apply_gate(draft: Draft) -> None:
 class _Gate:
     """Collects the programs that delay or block starts. It must be given them in start order."""
 
-    def __init__(self, application: Application, outcomes: Sequence[SlotOutcome]) -> None:
+    def __init__(
+        self, cluster: Cluster, application: Application, outcomes: Sequence[SlotOutcome]
+    ) -> None:
         self._application = application
 
         in_service = [outcome.slot for outcome in outcomes if _is_in_service(outcome)]
@@ -92,8 +94,9 @@ class _Gate:
         if application.rule.is_spread:
             self._served_programs = {slot.program for slot in in_service if slot.program}
 
+        awaitable = [outcome for outcome in outcomes if not is_lingering(cluster, outcome.slot)]
         #: A program that must end before anything of the application starts again.
-        self._awaited_end = _awaited_end(application, outcomes)
+        self._awaited_end = _awaited_end(application, awaitable)
         #: By the cause of each round or restart command, a program that it is still stopping.
         self._stopping = _stopping_by_restart(application, outcomes)
 

@@ -13,7 +13,7 @@ The whole application moves, in a new round that repeats its init jobs (`Moves.n
 
 3. It is colocated, and a program that is needed or unproven keeps failing in the home.
 4. It is colocated, and one program must leave for case 1; or it is not, and all must evacuate.
-5. The loss, shutdown or reboot of a host has ended its last process.
+5. The loss, shutdown or reboot of a host has ended its last process; see also `is_lingering`.
 6. It is colocated, and would start on another host than its completed init job.
 
 A colocated application that is down gets a new choice of its home (`keeps_home_while_down`):
@@ -108,6 +108,7 @@ from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
     is_final,
+    is_lingering,
     is_moved_away,
     is_stopped,
     is_superseded,
@@ -543,8 +544,9 @@ class Moves:
         return cause if status is not None and status.state is State.OUTDATED else None
 
     def _slow_programs(self, cause: Cause) -> list[Slot]:
-        """Return those of `_stopped_first` that are still alive."""
-        return [slot for slot in self._stopped_first(cause) if slot.live_runs]
+        """Return those of `_stopped_first` that are still alive, and that the round waits for."""
+        alive = [slot for slot in self._stopped_first(cause) if slot.live_runs]
+        return [slot for slot in alive if not is_lingering(self._cluster, slot)]
 
     def _stopped_first(self, cause: Cause) -> list[Slot]:
         """Return the slow programs that come first in the stop order.

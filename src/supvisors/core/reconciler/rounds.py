@@ -27,7 +27,7 @@ from supvisors.core.reconciler.model import (
     State,
 )
 from supvisors.core.reconciler.moves import Moves
-from supvisors.core.reconciler.runs import current_runs
+from supvisors.core.reconciler.runs import current_runs, is_lingering
 from supvisors.domain.immutable import replace
 from supvisors.domain.runs import Phase
 
@@ -54,7 +54,7 @@ def next_record(
         if live_states == {State.WAITING}:
             return record
 
-    is_down = not _has_live_run(application, outcomes)
+    is_down = not _has_live_run(cluster, application, outcomes)
     is_interrupted = is_down and not _is_down_on_purpose(application, outcomes)
     cause = _restart_or_halt(
         cluster, application, outcomes, is_down=is_down, is_interrupted=is_interrupted
@@ -84,10 +84,13 @@ def _with_next_round(record: ApplicationRecord, cause: Cause) -> ApplicationReco
     return replace(record, round=record.round + 1, cause=cause, leaving=None)
 
 
-def _has_live_run(application: Application, outcomes: Sequence[SlotOutcome]) -> bool:
+def _has_live_run(
+    cluster: Cluster, application: Application, outcomes: Sequence[SlotOutcome]
+) -> bool:
     return any(
         outcome.slot.live_runs and not is_autostarted(before, outcome.slot)
         for before, outcome in zip(application.slots, outcomes, strict=True)
+        if not is_lingering(cluster, outcome.slot)
     )
 
 

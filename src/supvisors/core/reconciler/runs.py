@@ -17,7 +17,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.domain.model import ConciliationStrategy
-from supvisors.domain.runs import ACTIVE_PHASES, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, SLOW_STOP_S, Phase
 
 #: How much longer than `stopwaitsecs` other programs wait for a stop.
 STOP_MARGIN_S: Final = 10.0
@@ -159,6 +159,21 @@ def permit_end_s(cluster: Cluster, run: RunRecord) -> float | None:
 
 
 # --- the status of runs that are stopping --------------------------------------------------
+
+
+def is_lingering(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether an optional program only finishes its work on a host that is shutting down.
+
+    A busy worker can take minutes to stop, and its host stops the rest of the application long
+    before that. The application then fails over without it, and only its replacement waits.
+    """
+    rule = slot.rule
+    if rule.required or rule.wait_exit or not rule.has_failover or slot.stop_wait_s <= SLOW_STOP_S:
+        return False
+    return bool(slot.live_runs) and all(
+        cluster.host(run.address).is_shutting_down and run.phase not in ACTIVE_PHASES
+        for run in slot.live_runs
+    )
 
 
 def while_stopping(cluster: Cluster, slot: Slot, stopped: Status) -> Status:

@@ -32,6 +32,7 @@ from supvisors.core.reconciler.runs import (
     has_crashed,
     has_rebooted,
     is_final,
+    is_lingering,
     is_stopped_by_operator,
     is_superseded,
     permit_end_s,
@@ -256,6 +257,10 @@ def _ending_status(
     """Return the status of a program that starts again once its live runs have ended."""
     restart = restart_cause(application, slot, run)
     cause = run.stop_requested or restart or NO_CAUSE
+
+    # The round of the failover does not wait for it.
+    if is_lingering(cluster, slot):
+        return until_stop_is_overdue(cluster, slot, State.RELOCATING, cause)
 
     # The stops that come later in the stop sequence wait for a program that is STOPPING. A rolling
     # restart that overrides the restart of the application does not release them.
