@@ -183,6 +183,7 @@ class SelfReport:
             stall=self._local.stall,
             ended=(*self._tap.ended, *self._coordinator.probes.ended_runs())[:ENDED_RUNS_MAX],
             crashed_pids=self._tap.crashed_pids,
+            cannot_commit=self._coordinator.cannot_commit,
         )
 
     def _update_peer_sets(self, leads: bool) -> None:

@@ -523,8 +523,8 @@ class Instructions:
             rules. It is '' if they are unknown.
         unchecked_patterns: regular expressions that match further `unchecked_groups`. The plugin
             needs them because it starts a new group before the agent knows its name.
-        silent_ms: 0 while the host has a master. Otherwise it is at least 1, and gives how long the
-            host has been out of contact with a majority of the directors.
+        silent_ms: 0 while the host has a master that can commit. Otherwise it is at least 1, and
+            gives how long the host has been out of contact with a majority of the directors.
         group_rules: `autostart` skips a group if the rule that applies to it has `failover`.
         has_stored_rules: the active rules are the cluster's, so the rules files do not apply.
     """

@@ -326,6 +326,21 @@ class Coordinator:
         return self.directors.may_lead(self._local.name) and not self.quorum.may_elect(hosts)
 
     @property
+    def cannot_commit(self) -> bool:
+        """Whether this host is the master, but cannot store its decisions."""
+        return self.leadership.leads and self.table.problem is not None
+
+    @property
+    def has_working_master(self) -> bool:
+        """Whether there is a master that can store its decisions, and so can start a program."""
+        master = self.leadership.master
+        if master is None:
+            return False
+        if master is self._local:
+            return not self.cannot_commit
+        return master.heartbeat is None or not master.heartbeat.cannot_commit
+
+    @property
     def needs_recovery(self) -> bool:
         """Whether the cluster is stuck until an operator forces this host to become master.
 
@@ -342,7 +357,7 @@ class Coordinator:
             return False
         if self.leadership.master is None:
             return self.membership.assembled and not self.has_quorum
-        return self.leadership.leads and self.table.problem is not None
+        return self.cannot_commit
 
     def recover(self) -> None:
         """Force this host to become the master, on an operator's request.

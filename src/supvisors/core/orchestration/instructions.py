@@ -88,7 +88,7 @@ class HostInstructions:
         self._outbox = shared.outbox
         self._clock = shared.clock
         self._directors = coordinator.directors
-        self._leadership = coordinator.leadership
+        self._coordinator = coordinator
         self._calls = coordinator.calls
         self._desired = desired
 
@@ -151,7 +151,7 @@ class HostInstructions:
 
     def _silent_ms(self) -> int:
         """Return the value of `Instructions.silent_ms`."""
-        if self._leadership.master is not None:
+        if self._coordinator.has_working_master:
             return 0
         now_s = self._clock.now
         voters = (each for each in self._addresses if self._directors.may_lead(each.name))
@@ -170,7 +170,7 @@ class HostInstructions:
             if self._local_section(namespec) != self._local_programs.get(namespec):
                 names.add(namespec)
 
-        basis = self._processes.rules, self._leadership.master is not None, self._is_drained
+        basis = self._processes.rules, self._coordinator.has_working_master, self._is_drained
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
             self._is_changed = True
             self._basis = basis
@@ -340,7 +340,7 @@ class HostInstructions:
 
     def _master_handles_crashes(self, namespec: str, rule: ProcessRule) -> bool:
         """Return whether a crash must reach the master, and not be hidden by `autorestart`."""
-        if rule.wait_exit or self._leadership.master is None:
+        if rule.wait_exit or not self._coordinator.has_working_master:
             return False
 
         strategy = rule.running_failure_strategy
@@ -352,7 +352,7 @@ class HostInstructions:
 
     def _master_handles_autorestart(self, namespec: str, rule: ProcessRule) -> bool:
         """Return whether the master restarts a program, so that it can wait for its `requires`."""
-        if not entries_of(namespec, rule) or self._leadership.master is None:
+        if not entries_of(namespec, rule) or not self._coordinator.has_working_master:
             return False
 
         # The master would not start it here again.

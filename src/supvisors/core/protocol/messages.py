@@ -268,6 +268,7 @@ class Heartbeat:
         stall: why its supervisord does not respond, or '' if it does.
         ended: runs that have ended, each with its host; see `ingest/ended_runs.py`.
         crashed_pids: see `LocalTick`.
+        cannot_commit: it is the master, but cannot store its decisions, so it starts nothing.
     """
 
     number: Count
@@ -311,6 +312,7 @@ class Heartbeat:
     stall: str = ""
     ended: tuple[tuple[Name, ProgramReport], ...] = ()
     crashed_pids: CrashedPids = ()
+    cannot_commit: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""

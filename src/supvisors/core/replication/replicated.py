@@ -19,6 +19,7 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.records import DIRECTORS_KEY, DirectorRecord, TableRecord, VoterRecord
 from supvisors.core.replication.store import RETRY_S, Store
+from supvisors.core.replication.table import WHILE_NOT_COMMITTED
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.domain.notice import Notice
@@ -220,8 +221,8 @@ class ReplicatedStore(Store):
 
         return Notice(
             "table_not_committed",
-            "no new starts or stops are made, because the assignment table cannot be committed: "
-            f"{cause}. Running programs are not affected",
+            "the master starts and stops nothing, because the assignment table cannot be "
+            f"committed: {cause}. {WHILE_NOT_COMMITTED}",
             "check the disks and the network of those hosts. If they are lost for good, run "
             "'supvisors cluster recover' on the master",
         )

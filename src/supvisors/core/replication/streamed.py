@@ -22,6 +22,7 @@ from supvisors.core.protocol.outputs import ReadTableStream, WriteTableStream
 from supvisors.core.protocol.records import VOTERS_KEY, VoterRecord, apply_records
 from supvisors.core.replication.quorum import ANY_DISK
 from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
+from supvisors.core.replication.table import WHILE_NOT_COMMITTED
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.domain.notice import Notice
@@ -141,17 +142,16 @@ class StreamStore(Store):
             missing = self._addresses.of(self._missing_directors)
             self.table.problem = Notice(
                 "table_awaits_directors",
-                "no new starts or stops are made, because JetStream does not have the assignment "
-                "table yet, and another director may have a newer copy than this one. Running "
-                "programs are not affected",
+                "the master starts and stops nothing, because JetStream does not have the "
+                "assignment table yet, and another director may have a newer copy than this one. "
+                f"{WHILE_NOT_COMMITTED}",
                 f"start the agents of {', '.join(host.name for host in missing)}",
             )
         elif self._is_overdue:
             self.table.problem = Notice(
                 "table_not_committed",
-                "no new starts or stops are made, because the assignment table cannot be stored in "
-                f"JetStream ({self._error or 'no response yet'}). Running programs are not "
-                "affected",
+                "the master starts and stops nothing, because the assignment table cannot be "
+                f"stored in JetStream ({self._error or 'no response yet'}). {WHILE_NOT_COMMITTED}",
                 "check the NATS servers, their disks and this host's permissions",
             )
 
