@@ -199,7 +199,8 @@ class ClusterProblemBody(TypedDict):
 
     `id` stays the same while the problem lasts. `subject` is `host:NAME`, `process:NAMESPEC`,
     `application:NAME` or empty. `more` is the number of processes that are not listed. `code` and
-    `hint` are those of the warning that explains the others.
+    `hint` are those of the warning that explains the others. `applications` names all that have a
+    process which still suffers from the problem, even if that process is not listed.
     """
 
     id: str
@@ -211,6 +212,7 @@ class ClusterProblemBody(TypedDict):
     hint: str
     processes: list[AffectedProcessBody]
     more: int
+    applications: list[str]
     actions: list[ActionBody]
 
 

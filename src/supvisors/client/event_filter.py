@@ -13,6 +13,7 @@ from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,
     ApplicationStatus,
+    Body,
     HealthStatus,
     ProcessEvent,
     ProcessStatus,
@@ -20,6 +21,7 @@ from supvisors.domain.model import (
 )
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
+from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import (
     Current,
     Event,
@@ -32,6 +34,32 @@ from supvisors.wire.sync.outputs import (
     Status,
     Vanished,
 )
+
+
+class LastHosts:
+    """Remembers where each process ran last, so that a filter for a host can report its departure.
+
+    The status of a stopped process has no address. Without this, a reader that has selected one
+    host would show the process as RUNNING there for ever.
+    """
+
+    def __init__(self) -> None:
+        self._hosts: dict[tuple[str, str], tuple[str, ...]] = {}
+
+    def record(self, body: Body) -> tuple[str, ...]:
+        """Record a status. For a process, return the hosts on which it ran last before that."""
+        if not isinstance(body, ProcessStatus):
+            return ()
+        key = body.application_name, body.process_name
+        before = self._hosts.get(key, ())
+        if body.addresses:
+            self._hosts[key] = body.addresses
+        return before
+
+    def record_all(self, cluster: Cluster) -> None:
+        """Record the statuses of a first snapshot, which produces no notifications."""
+        for status in cluster.processes.values():
+            self.record(status)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +76,8 @@ class EventFilter:
     """The criteria that a notification must meet. None accepts any value.
 
     If applications are selected, a notification that refers to no application is rejected. The same
-    applies to processes and hosts. A process status refers to the hosts on which the process runs,
-    and a process event or health status to the host on which it occurred.
+    applies to processes and hosts. A process status refers to the hosts on which the process runs
+    or ran last, and a process event or health status to the host on which it occurred.
 
     Attributes:
         headers: the message types. A removal has the header of the removed object.
@@ -63,8 +91,8 @@ class EventFilter:
     processes: frozenset[str] | None = None
     addresses: frozenset[str] | None = None
 
-    def matches(self, notification: Notification) -> bool:
-        """Return whether a notification meets the criteria."""
+    def matches(self, notification: Notification, last_hosts: Collection[str] = ()) -> bool:
+        """Return whether a notification meets the criteria. See `LastHosts` for `last_hosts`."""
         match notification:
             case Joined() | Stale() | Current():
                 return True
@@ -79,8 +107,14 @@ class EventFilter:
         return (
             (self.applications is None or about.application in self.applications)
             and (self.processes is None or _is_one_of(about, self.processes))
-            and (self.addresses is None or not self.addresses.isdisjoint(about.addresses))
+            and self._matches_hosts(notification, (*about.addresses, *last_hosts))
         )
+
+    def _matches_hosts(self, notification: Notification, hosts: Collection[str]) -> bool:
+        # The removal of a process names no host, and it may have run on a selected one.
+        if self.addresses is None or (isinstance(notification, Vanished) and notification.process):
+            return True
+        return not self.addresses.isdisjoint(hosts)
 
 
 def as_set(names: str | Collection[str] | None) -> frozenset[str] | None:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import zmq
 
-from supvisors.client.event_filter import EventFilter, as_set
+from supvisors.client.event_filter import EventFilter, LastHosts, as_set
 from supvisors.client.eventsocket import LOCALHOST, Curve, connected, endpoint_of, set_topic
 from supvisors.client.sync_session import SyncSession
 from supvisors.wire import HEADERS, WireError
@@ -71,6 +71,7 @@ class EventStream:
     ) -> None:
         self._endpoint = endpoint
         self._filter = event_filter
+        self._last_hosts = LastHosts()
         self._curve = curve
         self._malformed_count = 0
         since_ms = None
@@ -127,6 +128,7 @@ class EventStream:
             self._read()
             while not isinstance(await self._next(), Joined):
                 pass
+            self._last_hosts.record_all(self.cluster)
         except BaseException:
             self._close()
             raise
@@ -148,7 +150,12 @@ class EventStream:
             raise StopAsyncIteration
         while True:
             notification = await self._next()
-            if not isinstance(notification, Joined) and self._filter.matches(notification):
+            if isinstance(notification, Joined):
+                continue
+            last_hosts: tuple[str, ...] = ()
+            if isinstance(notification, Status):
+                last_hosts = self._last_hosts.record(notification.body)
+            if self._filter.matches(notification, last_hosts):
                 return notification
 
     async def history(self) -> AsyncIterator[Event | Lost | Gap | Missed]:
@@ -259,7 +266,8 @@ def connect(
         headers: the message types to receive. `cluster` contains only statuses of these types.
         application: yield only messages about these applications.
         process: yield only messages about these processes, given as `group:name` or `group:*`.
-        address: yield only messages about these hosts.
+        address: yield only messages about these hosts, including the status of a process that has
+            stopped there or has left them.
         since: first replay the process events since this time. Pass a datetime, a Unix timestamp in
             seconds, or a timedelta that is subtracted from the agent's clock.
         cursor: first replay the process events after this saved `EventStream.cursor`.

@@ -37,14 +37,14 @@ HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
 }
 #: The variables of a template; a command gets them as `SUPVISORS_…`.
 HOOK_VARIABLES: Final = tuple(
-    "id alert hook on text state application process address ip time".split()
+    "id alert action severity code hook on text state application process address ip time".split()
 )
 #: For each filter, the values of `on` to which it applies.
 _SUBJECTS: Final = {
     "expected": {"event", "process"},
-    "application": {"event", "process", "application", "health", "alarm"},
-    "process": {"event", "process", "health"},
-    "address": {"event", "process", "address", "health"},
+    "application": {"event", "process", "application", "health", "alarm", "warnings"},
+    "process": {"event", "process", "health", "warnings"},
+    "address": {"event", "process", "address", "health", "warnings"},
 }
 _PERIODS_S: Final = {"s": 1, "min": 60, "h": 3600}
 FORM_TYPE: Final = "application/x-www-form-urlencoded"

@@ -16,6 +16,9 @@ APPLICATION_PAUSED: Final = "application_paused"
 #: In the ID of a warning that a host shares with all others, this precedes the name of that host.
 REPORTED_BY: Final = "@"
 
+_BEFORE_HINT: Final = ". Hint: "
+#: Units for durations: the minimum duration in seconds, the seconds per unit, and the name.
+_UNITS: Final = ((172_800, 86_400, "days"), (7_200, 3_600, "h"), (120, 60, "min"), (0, 1, "s"))
 _PHASES: Final = {
     "failing": (
         "process_down process_quit crash_loop keeps_failing check_failed copy_failed copy_missing"
@@ -55,7 +58,7 @@ class Notice:
     subject: str = ""
 
     def __str__(self) -> str:
-        return f"{self.title}. Hint: {self.hint}" if self.hint else self.title
+        return f"{self.title}{_BEFORE_HINT}{self.hint}" if self.hint else self.title
 
     def about(self, subject: str) -> Notice:
         """Return this warning with a subject, unless it already has one."""
@@ -79,6 +82,18 @@ def by_id(notices: Iterable[Notice]) -> dict[str, Notice]:
         seen[key] += 1
         found[f"{key}:{seen[key]}"] = notice
     return found
+
+
+def without_hint(text: str) -> str:
+    """Return the part of a formatted warning that precedes its hint."""
+    return text.partition(_BEFORE_HINT)[0]
+
+
+def format_duration(seconds: float) -> str:
+    """Format a duration in a suitable unit, such as "5 min"."""
+    lasted_s = max(0.0, seconds)
+    unit_s, unit = next((unit_s, unit) for least_s, unit_s, unit in _UNITS if lasted_s >= least_s)
+    return f"{lasted_s / unit_s:.0f} {unit}"
 
 
 def with_details(text: str, details: str) -> str:

@@ -3,109 +3,28 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 from typing import Any
 
-import msgspec
 import pytest
 
-from supvisors.api.control_socket import ClusterSummary
-from supvisors.api.results import WarningBody
 from supvisors.daemon.log import Log
 from supvisors.domain.model import (
-    AddressState,
-    AddressStatus,
-    AlarmState,
-    AlarmStatus,
     ProcessFacts,
     ProcessState,
     ProcessStatus,
 )
 from supvisors.domain.notice import Notice, by_id
-from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.notification import Notification
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.store import HookState
 from supvisors.web.routes.streaming import race
-from supvisors.wire.sync.cluster import Cluster
+from tests.support.web.alert_hosts import Hosts, problem, until_empty
 from tests.support.web.hooks import Receiver
 
 LOOP = Notice("crash_loop", "web crashes", item="a", subject="process:shop:web")
 PAUSE = Notice("application_paused", "paused", subject="application:shop")
 WEB = {"namespec": "shop:web", "has_moved": False, "address": "a", "reason": "it has no host"}
-CRASH = {
-    "code": "process_failed",
-    "subject": LOOP.subject,
-    "title": "web is down",
-    "reason": "It exited.",
-    "hint": "",
-    "processes": [WEB],
-    "actions": [],
-}
-
-
-async def until_empty(queue: HookQueue) -> None:
-    while queue.backlog.waiting:
-        await asyncio.sleep(0.01)
-
-
-class Hosts:
-    """The watchers of the hosts a, b and c, and their common receiver."""
-
-    def __init__(self) -> None:
-        self.now_ms = 10**12
-        self.sent: list[Notification] = []
-        self.saved = {name: HookState() for name in "abc"}
-        self.clusters = {name: Cluster() for name in "abc"}
-        self._watches: dict[str, ClusterWatch] = {}
-        for name in "abc":
-            self.restart(name)
-        self.run(5)
-
-    def restart(self, name: str, *, was_notifier: bool = False) -> None:
-        saved = msgspec.json.decode(msgspec.json.encode(self.saved[name]), type=HookState)
-        self.saved[name] = saved
-        self._watches[name] = ClusterWatch(
-            self.clusters[name],
-            ["alarm", "warnings"],
-            saved.known,
-            saved.alerts,
-            was_notifier=was_notifier,
-        )
-
-    def run(
-        self,
-        seconds: int,
-        side: str = "abc",
-        alarm: str = "HEALTHY",
-        notices: Sequence[Notice] = (),
-        only_on: str = "abc",
-        **fields: Any,
-    ) -> None:
-        """Let the hosts of one side see a state. The first is the master, unless it is alone."""
-        master = side[0] if len(side) > 1 else ""
-        fields["warnings"] = tuple(map(str, notices))
-        fields["warning_details"] = [
-            WarningBody(id=key, code=each.code, subject=each.subject)
-            for key, each in by_id(notices).items()
-        ]
-        for _ in range(seconds):
-            self.now_ms += 1000
-            for name in side:
-                cluster = self.clusters[name]
-                cluster.apply(
-                    AlarmStatus("shop", AlarmState[alarm if name in only_on else "HEALTHY"])
-                )
-                for peer in "abc":
-                    state = AddressState.RUNNING if peer in side else AddressState.SILENT
-                    seen_ms = self.now_ms if peer in side else cluster.addresses[peer].local_time_ms
-                    cluster.apply(AddressStatus(peer, state, seen_ms, seen_ms))
-                summary = ClusterSummary(name, True, master, bool(master), **fields)
-                self.sent += self._watches[name].handle_summary(self.now_ms, summary)
-
-    @property
-    def states(self) -> str:
-        return " ".join(each.subject.state for each in self.sent)
+CRASH = problem(LOOP, "shop:web", code="process_failed", title="web is down")
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
@@ -196,7 +115,8 @@ def test_an_alarm_names_the_lost_host_and_what_follows(
     process: dict[str, Any], outlook: str
 ) -> None:
     hosts = Hosts()
-    lost = {"subject": "host:a", "code": "host_silent", "hint": "", "processes": [WEB | process]}
+    silent = Notice("host_silent", "a is SILENT", subject="host:a")
+    lost = problem(silent, "shop:web", processes=[WEB | process])
     hosts.run(1, "bc", "DOWN", problems=[CRASH, lost])
     assert hosts.sent[0].text == f"shop is down: a stopped responding; {outlook}"
 
@@ -208,8 +128,8 @@ def test_an_alarm_has_the_hint_while_its_application_waits_to_move(
     command: str, ending: str
 ) -> None:
     hosts = Hosts()
-    problem = CRASH | {"hint": "move or pause it", "actions": [{"command": command}]}
-    hosts.run(5, alarm="DOWN", problems=[problem])
+    waiting = CRASH | {"hint": "move or pause it", "actions": [{"command": command}]}
+    hosts.run(5, alarm="DOWN", problems=[waiting])
     assert hosts.sent[0].text == f"shop is down: web is down. It exited{ending}"
 
 
@@ -270,7 +190,7 @@ def test_alerts_are_withdrawn_if_the_receiver_is_back_just_before_the_master() -
 
 def test_alarms_during_a_rolling_reboot_name_the_host_and_end_at_once() -> None:
     hosts = Hosts()
-    off = {"subject": "host:c", "code": "host_shut_down", "processes": []}
+    off = problem(Notice("host_shut_down", "c is SILENT", subject="host:c"))
     hosts.run(3, alarm="DOWN", problems=[CRASH, off])
     hosts.run(5)
     assert "shut down" not in hosts.sent[0].text, "shop did not run on c"

@@ -22,7 +22,7 @@ from supvisors.domain.model import (
 )
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.cluster_watch import ClusterWatch
-from supvisors.web.hooks.notification import Notification, render
+from supvisors.web.hooks.notification import Notification, matches_hook, render
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.rejection import DeliveryFailure
 from supvisors.web.hooks.store import HookStore
@@ -37,7 +37,7 @@ class Watcher:
         self.name = name
         self.cluster = Cluster()
         self.watch = ClusterWatch(
-            self.cluster, ["address", "process", "health", "warnings"], {}, {}
+            self.cluster, {settings(on="address, process, health, warnings"): {}}, {}
         )
         self.sent: list[Notification] = []
         for each in "abcd":
@@ -111,7 +111,7 @@ def test_a_warning_is_not_repeated_when_its_text_changes_or_it_briefly_clears() 
     assert watcher.texts == [
         "web-1 is 3 s late",
         "web-2 is 4 s late",
-        "resolved: web-1 is 3 s late",
+        "resolved after 25 s: web-1 is 3 s late",
     ]
 
 
@@ -148,6 +148,15 @@ def test_paused_application_is_reported_only_for_what_is_still_wrong_after_the_p
     assert watcher.texts[1:] == ["shop:db is FATAL", "db is down"]
 
 
+def test_a_hook_for_one_host_gets_the_status_of_a_process_that_was_lost_there() -> None:
+    watch = Watcher("a").watch
+    running = ProcessStatus("shop", "web", ProcessState.RUNNING, True, 6, ("b",))
+    watch.handle_status(6000, running)
+    (lost,) = watch.handle_status(7000, ProcessStatus("shop", "web", ProcessState.FATAL, False, 7))
+    assert matches_hook(settings(on="process", address="b"), lost)
+    assert not matches_hook(settings(on="process", address="c"), lost)
+
+
 def test_notifications_within_one_second_have_distinct_ids() -> None:
     watch = Watcher("a").watch
     bodies = [ProcessStatus("g", "p", ProcessState(code), True, 7) for code in (20, 0, 20)]
@@ -160,7 +169,10 @@ def test_a_restarted_server_notifies_about_changes_only_if_it_was_the_notifier(
 ) -> None:
     restarted = Watcher("a")
     restarted.watch = ClusterWatch(
-        restarted.cluster, ["address"], restarted.watch.known, {}, was_notifier=was_notifier
+        restarted.cluster,
+        {settings(on="address"): {}},
+        restarted.watch.known,
+        was_notifier=was_notifier,
     )
     restarted.address(20, "d", "SILENT")
     restarted.summary(60, "b")

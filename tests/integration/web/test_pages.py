@@ -47,6 +47,8 @@ SHOP = (
 CADDY = "{\nadmin off\nauto_https off\ndefault_bind 127.0.0.1\ndefault_sni ops.example.org\n}\n"
 NGINX = "daemon off; master_process off; pid nginx.pid; events {} http { access_log off; %s }"
 
+PAGERDUTY_KEY = "0123456789abcdef" * 2
+
 
 def blocks(page: str, language: str) -> list[str]:
     return [match[2] for match in BLOCK.finditer(TEXTS[page]) if match[1] == language]
@@ -87,12 +89,14 @@ def test_documented_shell_commands_work(host: Host) -> None:
 
 
 @pytest.mark.needs("curl")
-def test_documented_chat_and_mail_hooks_deliver(fresh: Host, tmp_path: Path) -> None:
+def test_documented_hooks_deliver(fresh: Host, tmp_path: Path) -> None:
     mails = tmp_path / "mails"
     write(tmp_path, f"#!/bin/sh\ncat >> {mails}\n", "sendmail").chmod(0o755)
     fresh.supervisord.environment["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
+    fresh.supervisord.environment["PAGERDUTY_KEY"] = PAGERDUTY_KEY
     with receiving() as chat:
-        hooks = "".join(blocks("hooks.md", "ini")).replace("https://chat.example.org", chat.url)
+        hooks = "".join(blocks("hooks.md", "ini"))
+        hooks = re.sub(r"https://(chat.example.org|events.pagerduty.com)", chat.url, hooks)
         fresh.write(PROGRAMS + hooks)
         fresh.start()
         run_shell(fresh, "hooks.md")
@@ -105,7 +109,27 @@ def test_documented_chat_and_mail_hooks_deliver(fresh: Host, tmp_path: Path) -> 
         }
         fresh.alice.post("processes/crash/start")
         wait_for(lambda: "crash is down: crash:crash " in str(chat.bodies("/hooks/alarms")))
-    wait_for(lambda: "Subject: Supvisors: RAISED\n\n" in mails.read_text())
+        wait_for(lambda: "Subject: Supvisors: RAISED\n\n" in mails.read_text())
+
+        fresh.supervisord.ctl("remove", "crash")
+        wait_for(lambda: pagerduty_actions(chat.bodies("/v2/enqueue"), "alarm:crash")[1:])
+        actions = pagerduty_actions(chat.bodies("/v2/enqueue"), "alarm:crash")
+        assert actions == [("trigger", "critical"), ("resolve", "info")]
+
+
+def pagerduty_actions(events: list[Any], alert: str) -> list[tuple[str, str]]:
+    """Check events against the limits of the Events API v2, and return those of one alert."""
+    for event in events:
+        payload = event["payload"]
+        assert event["routing_key"] == PAGERDUTY_KEY
+        assert event["event_action"] in ("trigger", "resolve")
+        assert 0 < len(event["dedup_key"]) <= 255
+        assert 0 < len(payload["summary"]) <= 1024
+        assert payload["severity"] in ("critical", "error", "warning", "info")
+        assert payload["source"]
+
+    own = (each for each in events if each["dedup_key"] == f"production/{alert}")
+    return [(each["event_action"], each["payload"]["severity"]) for each in own]
 
 
 @pytest.fixture(scope="module")

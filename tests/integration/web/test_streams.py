@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
@@ -12,7 +13,9 @@ from urllib.parse import urljoin
 
 import pytest
 
-from tests.support.live.harness import wait_for
+from supvisors.client import Status, connect
+from supvisors.domain.model import ProcessState
+from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.web.harness import HTTP_PROGRAM, Host, until
 
 POKED = [10, 20, 40, 0]
@@ -46,6 +49,21 @@ def test_filters_apply_to_the_snapshot_and_to_changes(host: Host) -> None:
         received = until(messages, "event", state=0)
     assert states(received) == [20, 0]
     assert "camera" not in str([each for each in received if each["event"] != "summary"])
+
+
+def test_a_filter_for_a_host_passes_the_stop_of_a_process_that_ran_there(host: Host) -> None:
+    async def read_and_stop() -> None:
+        port = host.supervisord.event_port
+        async with connect(port=port, headers=["process"], address="alpha") as stream:
+            host.alice.post("processes/camera/restart")
+            async for item in stream:
+                if isinstance(item, Status) and item.body.state is ProcessState.STOPPED:
+                    return
+
+    with host.anonymous.stream("events?header=process&address=alpha") as messages:
+        next(messages)
+        asyncio.run(asyncio.wait_for(read_and_stop(), TIMEOUT_S))
+        until(messages, "process", process_name="camera", statename="STOPPED")
 
 
 @pytest.mark.parametrize("killed", ["", "supvisors", HTTP_PROGRAM])

@@ -10,7 +10,7 @@ import time
 from tests.release.drill.audit import Audit
 from tests.release.drill.cluster import DrillCluster, running_cluster
 from tests.release.drill.events import DEFAULT_EVENTS, EVENTS, hang
-from tests.release.drill.pager import SHOP_ALARM, alert_failures
+from tests.release.drill.pager import SHOP_ALARM, alert_failures, needless_alerts
 from tests.support.runner.requirements import REQUIREMENTS, is_available
 from tests.support.tree import ROOT
 
@@ -58,6 +58,8 @@ def _report(
     failures += alert_failures(
         messages, seen, must_alert=event.must_alert, is_paused=event.is_paused
     )
+    if event.has_one_cause and (needless := needless_alerts(messages)):
+        failures.append(f"further incidents: {', '.join(needless)}")
     alarms = sum(each.alert == SHOP_ALARM for each in messages)
 
     count = len(restarts) if event.faulty or event.is_harmless else "-"

@@ -34,6 +34,8 @@ SHOP = Path(__file__).with_name("shop")
 EXAMPLES = (ROOT / "examples/alarm_panel.py", ROOT / "examples/auditor.py")
 PACKAGES = ("gunicorn", "nginx", "python3-celery", "python3-redis", "redis-server", "supervisor")
 CONF = "/etc/supervisor/conf.d/shop.conf"
+#: Programs without rules, of which each host runs a copy. They must not add to a failure's alerts.
+ORDINARY = "".join(f"[program:tool{number}]\ncommand = sleep infinity\n" for number in range(10))
 #: The usual time limit of a wait. It allows for the longest back-off, 30 s, and a start.
 RECOVERY_S = 60.0
 
@@ -212,7 +214,7 @@ def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
             alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
         pager = alpha.net.inside(CLIENT, lambda: Pager(alpha.net.ip(CLIENT)))
         stack.enter_context(pager.running())
-        conf = shop_conf(SHOP / "additions.conf", is_fast=is_fast) + pager.section
+        conf = shop_conf(SHOP / "additions.conf", is_fast=is_fast) + pager.section + ORDINARY
         for host in hosts.values():
             host.write(CONF, conf)
         alpha.run("supvisors cluster update --yes")

@@ -46,7 +46,8 @@ class Event:
         is_harmless: the event fails if any other program is restarted.
         loses_no_request: the event fails if the client gets any error.
         must_alert: the fault always lasts long enough for an alarm or a warning.
-        is_paused: the event fails if the shop raises an alarm.
+        is_paused: the event fails if it causes any alert.
+        has_one_cause: the event fails if it alerts about more than the host and what fails over.
         move_after_s: the shop's option during the event, or None for the default.
     """
 
@@ -57,6 +58,7 @@ class Event:
     loses_no_request: bool = False
     must_alert: bool = True
     is_paused: bool = False
+    has_one_cause: bool = False
     move_after_s: int | None = None
 
     def harm(self, restarts: list[str], failed_requests: int) -> Iterator[str]:
@@ -354,8 +356,8 @@ DEFAULT_EVENTS = {
             ("restart", restart_supervisor),
         )
     },
-    "power-cut-follower": Event(power_cut, partial(set_role, is_master=False)),
-    "power-cut-master": Event(power_cut, partial(set_role, is_master=True)),
+    "power-cut-follower": Event(power_cut, partial(set_role, is_master=False), has_one_cause=True),
+    "power-cut-master": Event(power_cut, partial(set_role, is_master=True), has_one_cause=True),
     "pause": Event(pause_host),
     "frozen-supervisord": Event(frozen_supervisord),
     "hung-log-disk": Event(hung_log_disk),

@@ -39,13 +39,20 @@ def open_alerts(messages: Iterable[Message]) -> list[str]:
     return [alert for alert, message in latest.items() if not message.is_end]
 
 
+def needless_alerts(messages: Iterable[Message]) -> list[str]:
+    """Return the alerts beyond one for a host and one for each application that fails over."""
+    others = {each.alert for each in messages} - {SHOP_ALARM, "alarm:auditor"}
+    hosts = [alert for alert in others if alert.startswith("warnings:unavailable:host:")]
+    return sorted(others - set(hosts[:1]))
+
+
 def alert_failures(
     messages: Sequence[Message], seen: Observations, *, must_alert: bool, is_paused: bool
 ) -> Iterator[str]:
     """Yield what is wrong with the messages of one event."""
     alarms = [each for each in messages if each.alert == SHOP_ALARM]
-    if is_paused and alarms:
-        yield f"an alarm during a pause: {alarms[0].text}"
+    if is_paused and messages:
+        yield f"an alert during a pause: {messages[0].text}"
 
     if must_alert and all(each.is_end for each in messages):
         yield "no alert"

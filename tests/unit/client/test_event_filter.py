@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.client.event_filter import EventFilter, as_set
-from supvisors.domain.model import ProcessEvent
+from supvisors.client.event_filter import EventFilter, LastHosts, as_set
+from supvisors.domain.model import ProcessEvent, ProcessState, ProcessStatus
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 from tests.support.client.harness import BODIES
 
@@ -53,8 +53,11 @@ OF_WEB = {
             {"process", "event", "health", "removed process"},
         ),
         (EventFilter(processes=frozenset({"web:php"})), set()),
-        (EventFilter(addresses=frozenset({"alpha"})), {"address", "process", "event", "health"}),
-        (EventFilter(addresses=frozenset({"bêta"})), {"process"}),
+        (
+            EventFilter(addresses=frozenset({"alpha"})),
+            {"address", "process", "event", "health", "removed process"},
+        ),
+        (EventFilter(addresses=frozenset({"bêta"})), {"process", "removed process"}),
         (EventFilter(frozenset({"event"}), addresses=frozenset({"alpha"})), {"event"}),
     ],
 )
@@ -64,6 +67,18 @@ def test_a_filter_matches_the_expected_notifications(
     assert {
         name for name, notification in NOTIFICATIONS.items() if event_filter.matches(notification)
     } == passing
+
+
+def test_a_host_filter_follows_a_process_until_it_has_started_elsewhere() -> None:
+    event_filter = EventFilter(addresses=frozenset({"alpha"}))
+    last_hosts = LastHosts()
+    passed = []
+    for step in "RUNNING alpha", "EXITED", "FATAL", "STARTING beta", "RUNNING beta", "STOPPED":
+        state, *hosts = step.split()
+        status = ProcessStatus("web", "nginx", ProcessState[state], False, 0, tuple(hosts))
+        if event_filter.matches(Status(status, None, 1), last_hosts.record(status)):
+            passed.append(step)
+    assert passed == ["RUNNING alpha", "EXITED", "FATAL", "STARTING beta"]
 
 
 def test_gaps_match_only_for_the_selected_headers() -> None:

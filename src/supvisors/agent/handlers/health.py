@@ -76,6 +76,7 @@ def _problem_body(problem: Problem) -> ClusterProblemBody:
             for p in problem.processes
         ],
         "more": problem.more,
+        "applications": list(problem.applications),
         "actions": [
             {"label": each.label, "command": each.command, "params": dict(each.params)}
             for each in problem.actions

@@ -16,7 +16,7 @@ from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.protocol.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.model import AddressState, HealthLevel
-from supvisors.domain.notice import RULE_OPTIONS_INVALID, Notice
+from supvisors.domain.notice import RULE_OPTIONS_INVALID, Notice, format_duration
 
 #: How long the warning about a dropped message is shown.
 RECENT_S: Final = 60.0
@@ -27,15 +27,6 @@ BEHIND_MS: Final = 10_000
 #: Limits on the number and length of the warnings that are shown on behalf of one peer.
 WARNINGS_MAX: Final = 10
 WARNING_LENGTH_MAX: Final = 500
-#: Units for durations: the minimum duration in seconds, the seconds per unit, and the name.
-_UNITS: Final = ((172_800, 86_400, "days"), (7_200, 3_600, "h"), (120, 60, "min"), (0, 1, "s"))
-
-
-def format_duration(seconds: float) -> str:
-    """Format a duration in a suitable unit, such as "5 min"."""
-    lasted_s = max(0.0, seconds)
-    unit_s, unit = next((unit_s, unit) for least_s, unit_s, unit in _UNITS if lasted_s >= least_s)
-    return f"{lasted_s / unit_s:.0f} {unit}"
 
 
 def diagnose(

@@ -71,6 +71,7 @@ class Problem(NamedTuple):
         processes: those that are down come first. `more` is the number that were left out.
         warnings: the warnings that this problem combines. No other problem has them.
         code, hint: those of the warning that explains the others. Without one, the code is `cause`.
+        applications: those with a process that still suffers from it, listed or not, sorted.
     """
 
     key: str
@@ -84,6 +85,7 @@ class Problem(NamedTuple):
     warnings: tuple[Notice, ...] = ()
     code: str = ""
     hint: str = ""
+    applications: tuple[str, ...] = ()
 
 
 # --- the health status ---------------------------------------------------------------------
@@ -338,6 +340,7 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         _warnings(group),
         first.warning.code if first.warning else first.cause.value,
         first.warning.hint if first.warning else "",
+        tuple(sorted({e.namespec.partition(":")[0] for e in affected if not e.has_moved})),
     )
 
 

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.explain import remedies, stays, texts
-from supvisors.core.explain.diagnosis import dead_supervisord, format_duration
+from supvisors.core.explain.diagnosis import dead_supervisord
 from supvisors.core.explain.progress import is_left_out, is_missing_replica
 from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.protocol.records import CauseKind
@@ -49,7 +49,7 @@ from supvisors.domain.model import (
     ProcessState,
     application_of,
 )
-from supvisors.domain.notice import Notice, with_details
+from supvisors.domain.notice import Notice, format_duration, with_details
 from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.domain.runs import BY_CRASH_IN_STALL, CauseCode, Phase, ProgramKind
 

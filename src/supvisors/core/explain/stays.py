@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from supvisors.core.explain.diagnosis import format_duration
 from supvisors.core.findings import Action, action
 from supvisors.core.reconciler.model import RETRIES, Cluster, Slot, SlotOutcome, Stay, StayReason
 from supvisors.core.reconciler.move_after import (
@@ -16,6 +15,7 @@ from supvisors.core.reconciler.move_after import (
     works,
 )
 from supvisors.domain.model import FAILED_HEALTH, HealthState, application_of
+from supvisors.domain.notice import format_duration
 
 #: What follows "stays on its host, because". The other reasons have a next host, last only for a
 #: moment, or are already part of the text for the program's status.

@@ -18,6 +18,7 @@ import msgspec
 import zmq
 
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, SummaryUpdate, as_json
+from supvisors.client.event_filter import LastHosts
 from supvisors.daemon.log import Log
 from supvisors.domain.model import Body
 from supvisors.web import limits
@@ -62,6 +63,7 @@ class Feed:
         self._synchroniser = Synchroniser(secrets.token_hex(8))
         self._link = EventLink(self._context, self._synchroniser, log, limits.EVENT_QUEUE_BYTES_MAX)
         self._port: int | None = None
+        self._last_hosts = LastHosts()
         self._replays = defaultdict[str, asyncio.Semaphore](
             lambda: asyncio.Semaphore(limits.REPLAYS_MAX)
         )
@@ -202,10 +204,14 @@ class Feed:
                 self._advance_past(each, journal)
             elif isinstance(each, Missed):
                 self._skip_to((each.address, each.boot, each.last))
-            if not isinstance(each, Joined):
-                self._append(message_of(each))
-            if isinstance(each, Status):
+
+            if isinstance(each, Joined):
+                self._last_hosts.record_all(self.cluster)
+            elif isinstance(each, Status):
+                self._append(message_of(each, self._last_hosts.record(each.body)))
                 self._observe(each.body)
+            else:
+                self._append(message_of(each))
         self.ring.advance_journal(journal, self._synchroniser.delivered)
         for source in self._synchroniser.pop_advanced_sources():
             self._skip_to(source)

@@ -72,13 +72,18 @@ def parse_id(text: str) -> StreamId:
 
 
 class Subject(NamedTuple):
-    """The fields of a message that filters test. A field is empty if it does not apply."""
+    """The fields of a message that filters test. A field is empty if it does not apply.
+
+    Attributes:
+        last_hosts: for a process status, where the process ran last before it; see `LastHosts`.
+    """
 
     header: str
     state: str = ""
     application: str = ""
     process: str = ""
     addresses: tuple[str, ...] = ()
+    last_hosts: tuple[str, ...] = ()
 
 
 class StreamMessage(NamedTuple):
@@ -123,6 +128,7 @@ def raw_body(body: Body) -> msgspec.Raw:
 
 def message_of(
     notification: Status | Event | Lost | Vanished | Gap | Missed | Stale | Current,
+    last_hosts: tuple[str, ...] = (),
 ) -> StreamMessage:
     """Convert a notification from the event port to a stream message."""
     match notification:
@@ -135,7 +141,8 @@ def message_of(
         case Status(status, facts, t):
             data = {"t": t, "body": raw_body(status)}
             data |= {"facts": facts} if isinstance(status, ProcessStatus) else {}
-            return StreamMessage(notification.header, as_json(data), subject_of(status))
+            subject = subject_of(status)._replace(last_hosts=last_hosts)
+            return StreamMessage(notification.header, as_json(data), subject)
         case Vanished(group, name):
             header = "process" if name else "application"
             subject = Subject(header, "", group, name and namespec(group, name))

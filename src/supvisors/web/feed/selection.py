@@ -29,7 +29,10 @@ FILTER_KEYS: Final = {
     "header": "Return only these message types, separated by commas.",
     "application": "Return only messages about these applications.",
     "process": "Return only messages about these processes (`group:name` or `group:*`).",
-    "address": "Return only messages about these hosts.",
+    "address": (
+        "Return only messages about these hosts, including the status of a process that has "
+        "stopped there or has left them."
+    ),
     "state": "Return only messages with these state names, separated by commas.",
 }
 START_KEYS: Final = {
@@ -93,7 +96,8 @@ class StreamFilter:
         return not self.processes or not self.processes.isdisjoint(names)
 
     def _matches_address(self, subject: Subject) -> bool:
-        return not self.addresses or not self.addresses.isdisjoint(subject.addresses)
+        hosts = (*subject.addresses, *subject.last_hosts)
+        return not self.addresses or not self.addresses.isdisjoint(hosts)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,11 +10,12 @@ only what differs from before. Alarms and warnings have an end, so `alerts.py` k
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Mapping
 from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
-from supvisors.config.hooks import HOOK_STATES
+from supvisors.client.event_filter import LastHosts
+from supvisors.config.hooks import HOOK_STATES, HookSettings
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,
@@ -26,7 +27,7 @@ from supvisors.domain.model import (
 )
 from supvisors.web.feed.messages import subject_of
 from supvisors.web.hooks.alerts import Alert, AlertWatch
-from supvisors.web.hooks.conditions import cannot_deliver, paused_applications
+from supvisors.web.hooks.conditions import cannot_deliver, paused_applications, sees_cluster
 from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
 from supvisors.wire.sync.cluster import Cluster
@@ -46,10 +47,11 @@ class ClusterWatch:
     """Turns statuses and cluster summaries into notifications. Times are Unix times in ms.
 
     Args:
-        headers: the headers that at least one hook subscribes to.
-        alerts: the saved records of the alarms and warnings.
+        hooks: each hook with the saved records of its alarms and warnings.
 
     Attributes:
+        alerts: the watcher of each hook's alarms and warnings, by the name of the hook.
+        running_hosts: those of the last summary with a master. The caller saves them too.
         known: the last notification text for each object. The caller saves it across restarts.
         paused: the names of the paused applications.
         was_notifier: whether this host was the most recent notifier. If so, no other host has
@@ -59,19 +61,25 @@ class ClusterWatch:
     def __init__(
         self,
         cluster: Cluster,
-        headers: Collection[str],
+        hooks: Mapping[HookSettings, dict[str, Alert]],
         known: dict[str, str],
-        alerts: dict[str, Alert],
         *,
+        running_hosts: tuple[str, ...] = (),
         was_notifier: bool = False,
     ) -> None:
         self.was_notifier = was_notifier
         self._must_catch_up = was_notifier
-        self.alerts = AlertWatch(cluster, headers, alerts, self._shared_timestamp)
+        self.alerts = {
+            hook.name: AlertWatch(cluster, hook, records, self._shared_timestamp)
+            for hook, records in hooks.items()
+        }
+        self.running_hosts = running_hosts
+        self._has_seen_cluster = False
+        self._last_hosts = LastHosts()
         #: For each object, the timestamp of its last change and the number of changes with it.
         self._changes: dict[str, tuple[int, int]] = {}
         self._cluster = cluster
-        self._headers = set(headers) - {"alarm"}
+        self._headers = {header for hook in hooks for header in hook.on} - {"alarm"}
         self.known = known
         self.paused: set[str] = set()
         self._local = ""
@@ -108,9 +116,27 @@ class ClusterWatch:
             for body, _ in self._cluster.statuses():
                 self._compare(now_ms, body, report_new=False)
             if self._must_catch_up:
-                self.alerts.claim(now_ms, summary)
-        alerts = self.alerts.compare(now_ms, summary, self._notifier, self.paused)
-        return [*self._release(), *alerts]
+                for watch in self.alerts.values():
+                    watch.claim(now_ms, summary)
+        if sees_cluster(summary):
+            self._follow_hosts(now_ms, summary)
+
+        notifications = self._release()
+        for watch in self.alerts.values():
+            notifications += watch.compare(now_ms, summary, self._notifier, self.paused)
+        return notifications
+
+    def _follow_hosts(self, now_ms: int, summary: ClusterSummary) -> None:
+        """Record the running hosts, and notice one that was lost while this server was down."""
+        statuses = self._cluster.addresses.items()
+        running = tuple(name for name, status in statuses if status.state is AddressState.RUNNING)
+        joining = (name for name, status in statuses if status.state is AddressState.CHECKING)
+
+        if not self._has_seen_cluster and set(self.running_hosts).difference(running, joining):
+            for watch in self.alerts.values():
+                watch.presume_alerts(now_ms, summary)
+        self._has_seen_cluster = True
+        self.running_hosts = running
 
     def _follow_pauses(self, now_ms: int, summary: ClusterSummary) -> None:
         paused = paused_applications(summary)
@@ -142,7 +168,8 @@ class ClusterWatch:
 
         # Its HTTP server or its hook had failed some time before the host did.
         had_failed = self._delivering_ms < end_ms - OVERLAP_MS
-        self.alerts.lose_notifier(self._delivering_ms - DELIVERY_LAG_MS if had_failed else end_ms)
+        for watch in self.alerts.values():
+            watch.lose_notifier(self._delivering_ms - DELIVERY_LAG_MS if had_failed else end_ms)
 
         unsent = (
             (notification, is_shared)
@@ -167,6 +194,7 @@ class ClusterWatch:
             return
         if subject.application in self.paused:
             return
+        subject = subject._replace(last_hosts=self._last_hosts.record(body))
 
         name = subject.process or subject.application or "".join(subject.addresses) or "Supvisors"
         key = f"{subject.header} {name}"

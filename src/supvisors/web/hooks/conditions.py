@@ -13,11 +13,17 @@ from supvisors.domain.notice import (
     HTTP_NOT_ANSWERING,
     PROBLEM_OF_PHASE,
     REPORTED_BY,
+    Notice,
+    by_id,
 )
+from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.wire.sync.cluster import Cluster
 
 #: An alarm names at most this many hosts to which its application moves.
 NAMES_MAX: Final = 3
+#: A host's warning names at most this many applications. Pagers limit the length of a text.
+AFFECTED_MAX: Final = 20
+NO_MASTER_ALERT: Final = "warnings:no_master"
 #: The warnings that all hosts derive alike, in addition to those about applications.
 _SHARED_CODES: Final = frozenset(
     {
@@ -41,14 +47,35 @@ _HOST_EVENTS: Final = {
 }
 
 
+class About(NamedTuple):
+    """What an alarm or a warning concerns. All fields are empty for the whole cluster.
+
+    Attributes:
+        process: a namespec.
+        addresses: the host that a warning is about, or the hosts of its process.
+    """
+
+    applications: tuple[str, ...] = ()
+    process: str = ""
+    addresses: tuple[str, ...] = ()
+
+    @property
+    def is_host(self) -> bool:
+        """Whether it is a host itself."""
+        return bool(self.addresses) and not self.applications
+
+
 class Condition(NamedTuple):
     """The present state of an alarm or a warning, as this host sees it.
 
     Attributes:
+        application: the application whose pause suspends it, or ''.
         is_shared: every host sees it. A clock skew, for example, depends on the observer.
         failed_process: for an alarm that a failing process has caused, the subject of that process.
         is_recovering: the alarm lasts only because its application is not Healthy yet. A host
             that has missed the failure, for example during its own restart, has no such alarm.
+        code: that of the warning, or of the main problem behind the alarm.
+        caused_by: the unavailable hosts that explain it, and '' if it has any other cause.
     """
 
     state: str
@@ -57,6 +84,9 @@ class Condition(NamedTuple):
     is_shared: bool = True
     failed_process: str = ""
     is_recovering: bool = False
+    code: str = ""
+    about: About = About()
+    caused_by: frozenset[str] = frozenset()
 
 
 def application_of(warning: WarningBody) -> str:
@@ -102,8 +132,14 @@ def alert_id(warning: WarningBody) -> str:
     return f"warnings:{warning['id']}"
 
 
-def warning_conditions(summary: ClusterSummary) -> dict[str, Condition]:
+def host_alert_id(host: str) -> str:
+    """Return the ID of the alert about a host that is down, or whose agent or supervisord is."""
+    return alert_id(WarningBody(id="", code="host_silent", subject=f"host:{host}"))
+
+
+def warning_conditions(summary: ClusterSummary, cluster: Cluster) -> dict[str, Condition]:
     """Return the warnings by the IDs of their alerts."""
+    problems = {each["id"]: each for each in summary.problems}
     found: dict[str, Condition] = {}
     for warning, text in zip(summary.warning_details, summary.warnings, strict=False):
         # Without a master nothing starts. That is one problem, and not one for each process.
@@ -114,8 +150,82 @@ def warning_conditions(summary: ClusterSummary) -> dict[str, Condition]:
         is_shared = (
             bool(application) or warning["code"] in _SHARED_CODES or REPORTED_BY in warning["id"]
         )
-        found.setdefault(alert_id(warning), Condition("RAISED", text, application, is_shared))
+        problem = problems.get(warning.get("problem", ""))
+        about = _about(warning, problem, summary)
+        condition = Condition("RAISED", text, application, is_shared)
+        condition = condition._replace(code=warning["code"], about=about)
+
+        if about.is_host and PROBLEM_OF_PHASE.get(warning["code"]) == "unavailable":
+            affected = _affected_text(about.addresses[0], summary, cluster)
+            condition = condition._replace(text=text + affected)
+        elif about.process and problem is not None:
+            host = _host_behind(problem, summary, cluster)
+            condition = condition._replace(caused_by=frozenset({host}))
+        found.setdefault(alert_id(warning), condition)
     return found
+
+
+def _about(
+    warning: WarningBody, problem: Mapping[str, Any] | None, summary: ClusterSummary
+) -> About:
+    kind, _, name = warning["subject"].partition(":")
+    if kind == "host":
+        return About(addresses=(name,))
+    if kind == "application":
+        return About((name,))
+    if kind == "process":
+        copies = problem["processes"] if problem is not None else ()
+        hosts = {each["address"] for each in copies if each["namespec"] == name} - {""}
+        return About((application_of(warning),), name, tuple(sorted(hosts)))
+
+    # A deployment can concern several applications, so its warning has no subject.
+    for deployment in summary.deployments:
+        if warning["id"] in by_id([Notice(warning["code"], "", item=str(deployment["number"]))]):
+            return About(tuple(deployment["groups"]))
+    return About()
+
+
+def _host_behind(problem: Mapping[str, Any], summary: ClusterSummary, cluster: Cluster) -> str:
+    """Return the unavailable host that has caused a problem, or ''."""
+    kind, _, name = problem["subject"].partition(":")
+    if kind == "host":
+        return str(name)
+
+    # The problem `host_shut_down` lists no processes that have stopped normally.
+    facts = cluster.facts.get(name) if kind == "process" else None
+    if facts is None or facts.cause != CauseCode.SHUTDOWN:
+        return ""
+    off = [
+        e["subject"].partition(":")[2] for e in summary.problems if e["code"] == "host_shut_down"
+    ]
+    last_hosts = {each["address"] for each in problem["processes"] if each["namespec"] == name}
+    return next((host for host in off if host in last_hosts), off[0] if off else "")
+
+
+def is_managed_and_down(application: str, summary: ClusterSummary) -> bool:
+    """Return whether the cluster should keep an application serving, and it does not."""
+    return application in summary.managed and summary.application_health.get(application) == "Down"
+
+
+def _affected_text(host: str, summary: ClusterSummary, cluster: Cluster) -> str:
+    """Return a sentence that names the applications which a host's warning stands for, or ''."""
+    caused = (each for each in summary.problems if _host_behind(each, summary, cluster) == host)
+    names = {name for problem in caused for name in problem["applications"]}
+    down = []
+    degraded = []
+    for name in sorted(names - OWN_GROUPS.keys()):
+        if summary.application_health.get(name) != "Down":
+            degraded.append(name)
+        elif not is_managed_and_down(name, summary):
+            down.append(name)
+
+    text = ""
+    for label, listed in (("Down", down), ("Degraded", degraded)):
+        more = len(listed) - AFFECTED_MAX
+        if listed:
+            text += f". {label} as a result: {', '.join(listed[:AFFECTED_MAX])}"
+            text += f" and {more} more" if more > 0 else ""
+    return text
 
 
 def unrecovered(summary: ClusterSummary, alerts: Collection[str]) -> Iterator[str]:
@@ -142,7 +252,7 @@ def unrecovered(summary: ClusterSummary, alerts: Collection[str]) -> Iterator[st
 
 def problems_of(application: str, summary: ClusterSummary) -> list[dict[str, Any]]:
     """Return the problems from which processes of an application still suffer."""
-    return [each for each in summary.problems if _processes_of(application, each)]
+    return [each for each in summary.problems if application in each["applications"]]
 
 
 def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluster) -> Condition:
@@ -150,17 +260,14 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluste
     name = alarm.application_name
     problems = problems_of(name, summary)
 
-    # When one program moves its application, all others are down too. Only the cause has a hint.
-    problems.sort(key=lambda each: (not each["subject"].startswith("host:"), not each["hint"]))
+    problems.sort(key=_rank_as_cause)
     causes = [_describe(name, each, summary) for each in problems[:1]]
     subject = problems[0]["subject"] if problems else ""
     failed_process = subject if subject.startswith("process:") else ""
 
-    # The problem `host_shut_down` lists no processes that stopped normally, so add the host here.
-    off = [each["subject"] for each in summary.problems if each["code"] == "host_shut_down"]
-    facts = cluster.facts.get(failed_process.removeprefix("process:"))
-    if off and facts is not None and facts.cause == CauseCode.SHUTDOWN:
-        causes.insert(0, _HOST_EVENTS["host_shut_down"].format(off[0].partition(":")[2]))
+    hosts = [_host_behind(each, summary, cluster) for each in problems]
+    if failed_process and hosts[0]:
+        causes.insert(0, _HOST_EVENTS["host_shut_down"].format(hosts[0]))
         failed_process = ""
 
     if not summary.master:
@@ -170,10 +277,25 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluste
     if causes:
         text += f": {'; '.join(causes)}"
 
-    is_recovering = summary.application_health.get(name) in ("Progressing", "Healthy")
     return Condition(
-        alarm.state.name, text, name, failed_process=failed_process, is_recovering=is_recovering
+        alarm.state.name,
+        text,
+        name,
+        failed_process=failed_process,
+        is_recovering=summary.application_health.get(name) in ("Progressing", "Healthy"),
+        code=problems[0]["code"] if problems else "",
+        about=About((name,)),
+        caused_by=frozenset(hosts),
     )
+
+
+def _rank_as_cause(problem: Mapping[str, Any]) -> tuple[bool, bool, bool]:
+    """Return a key that sorts the problem which best explains an alarm first."""
+    # Last night's failed job is not why the application is down now.
+    is_job = PROBLEM_OF_PHASE.get(problem["code"]) == "job"
+
+    # When one program moves its application, all others are down too. Only the cause has a hint.
+    return is_job, not problem["subject"].startswith("host:"), not problem["hint"]
 
 
 def _processes_of(application: str, problem: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -194,10 +316,10 @@ def _describe(application: str, problem: Mapping[str, Any], summary: ClusterSumm
         return f"{text}. Hint: {problem['hint']}" if is_waiting else text
 
     event = _HOST_EVENTS.get(problem["code"], "{} is unavailable").format(host)
-    if not summary.master:
+    processes = _processes_of(application, problem)
+    if not summary.master or not processes:
         return event
 
-    processes = _processes_of(application, problem)
     if targets := sorted({each["address"] for each in processes if each["is_moving"]} - {host}):
         return f"{event}; moving to {' and '.join(targets[:NAMES_MAX])}"
 

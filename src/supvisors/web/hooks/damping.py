@@ -40,7 +40,8 @@ class RecentFailures:
 
     def observe(self, now_ms: int, body: Body) -> None:
         """Count a status if it reports a new failure."""
-        _, _, application, process, _ = subject_of(body)
+        subject = subject_of(body)
+        application, process = subject.application, subject.process
         has_failed = False
         if isinstance(body, HealthStatus):
             self._checked.add(process)

@@ -57,14 +57,27 @@ class HookDispatcher:
         store = HookStore(state_dir, log, privileges)
         self._store = store
         self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
+        state = store.state
+        self._forget_removed(hooks)
+        self._cluster_watch = ClusterWatch(
+            feed.cluster,
+            {hook: state.alerts[hook.name] for hook, _ in hooks.valid},
+            state.known,
+            running_hosts=state.running_hosts,
+            # A different PID means that supervisord was down as well.
+            was_notifier=state.speaker_pid == os.getppid(),
+        )
+
         self._queues: dict[str, HookQueue] = {}
         self._failures = RecentFailures()
         self._dampers: dict[str, Damper] = {}
         for hook, secret in hooks.valid:
-            backlog = store.state.backlogs.setdefault(hook.name, HookBacklog())
+            backlog = state.backlogs.setdefault(hook.name, HookBacklog())
             send = sender(hook, secret, privileges)
-            self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log)
+            must_wait = self._cluster_watch.alerts[hook.name].may_be_outdated
+            self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log, must_wait)
             self._dampers[hook.name] = Damper(hook, backlog.repeats, self._failures)
+
         # Omit URLs and commands, which may contain secrets, because the `view` role can read the
         # log. Only `supvisors check` shows them.
         self._broken = {
@@ -75,13 +88,6 @@ class HookDispatcher:
             is_plain = problem.option in _PLAIN_OPTIONS
             shown = problem if is_plain else replace(problem, value="")
             log.write("error", "hook disabled by a configuration error", [("reason", shown)])
-        headers = {header for hook, _ in hooks.valid for header in hook.on}
-        self._forget_removed(headers)
-        # A different PID means that supervisord was down as well.
-        was_notifier = store.state.speaker_pid == os.getppid()
-        self._cluster_watch = ClusterWatch(
-            feed.cluster, headers, store.state.known, store.state.alerts, was_notifier=was_notifier
-        )
         self._gap_ms = 0
 
     async def run(self) -> None:
@@ -104,14 +110,12 @@ class HookDispatcher:
         """Queue the notifications that result from a status or a cluster summary."""
         if not self._queues:
             return
-        state = self._store.state
-        before = len(state.known), state.speaker_pid, self._cluster_watch.alerts.revision
+        before = self._saved_parts()
         if isinstance(change, ClusterSummary):
             is_following = sees_cluster(change) and change.master != change.address
-            for queue in self._queues.values():
+            for name, queue in self._queues.items():
                 queue.set_role(is_following=is_following)
-            backlogs = (queue.backlog.waiting for queue in self._queues.values())
-            self._cluster_watch.alerts.has_backlog = any(backlogs)
+                self._cluster_watch.alerts[name].has_backlog = bool(queue.backlog.waiting)
             self._enqueue(self._cluster_watch.handle_summary(now_ms(), change))
             for name, damper in self._dampers.items():
                 for notification in damper.settled(now_ms()):
@@ -119,9 +123,18 @@ class HookDispatcher:
         else:
             self._failures.observe(now_ms(), change)
             self._enqueue(self._cluster_watch.handle_status(now_ms(), change))
+
+        state = self._store.state
         state.speaker_pid = os.getppid() if self._cluster_watch.was_notifier else 0
-        if (len(state.known), state.speaker_pid, self._cluster_watch.alerts.revision) != before:
+        state.running_hosts = self._cluster_watch.running_hosts
+        if self._saved_parts() != before:
             self._store.changed()
+
+    def _saved_parts(self) -> tuple[object, ...]:
+        """Return values that change whenever `observe` has changed the saved state."""
+        state = self._store.state
+        revisions = [watch.revision for watch in self._cluster_watch.alerts.values()]
+        return len(state.known), state.speaker_pid, state.running_hosts, revisions
 
     def describe(self) -> list[HookBody]:
         """Return the state of all hooks, including those disabled by a configuration error."""
@@ -189,17 +202,23 @@ class HookDispatcher:
         ):
             raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
-    def _forget_removed(self, headers: set[str]) -> None:
+    def _forget_removed(self, hooks: HookConfigs) -> None:
         """Drop the state of removed hooks, so that adding one again does not report old changes."""
         state = self._store.state
+        headers = {header for hook, _ in hooks.valid for header in hook.on}
         state.known = {k: text for k, text in state.known.items() if k.partition(" ")[0] in headers}
-        state.alerts = {k: v for k, v in state.alerts.items() if k.partition(":")[0] in headers}
-        for name in state.backlogs.keys() - self._queues.keys() - self._broken.keys():
+        for hook, _ in hooks.valid:
+            alerts = state.alerts.get(hook.name, {}).items()
+            state.alerts[hook.name] = {k: v for k, v in alerts if k.partition(":")[0] in hook.on}
+
+        names = {hook.name for hook, _ in hooks.valid} | hooks.broken.keys()
+        state.alerts = {name: alerts for name, alerts in state.alerts.items() if name in names}
+        for name in state.backlogs.keys() - names:
             facts = [("hook", name), ("waiting", len(state.backlogs.pop(name).waiting))]
             self._log.write(
                 "info", "hook removed from the configuration; discarding its queue", facts
             )
-        if not state.backlogs:
+        if not names:
             state.after = None
         self._store.changed()
 

@@ -18,12 +18,14 @@ import msgspec
 
 from supvisors.api.control_socket import as_json
 from supvisors.config.hooks import FORM_TYPE, HookSettings
+from supvisors.domain.notice import PROBLEM_OF_PHASE
 from supvisors.text.plain_text import printable
 from supvisors.web.feed.messages import StreamMessage, Subject
 from supvisors.web.feed.selection import StreamFilter, now_ms
 
 #: The number of notifications that a rate limit summary quotes.
 QUOTED_MAX: Final = 10
+_FAILED_STATES: Final = ("DEGRADED", "FATAL", "UNHEALTHY", "SILENT", "ISOLATED")
 #: The replacements of `html.escape`, whose module takes 0.5 MiB.
 _ENTITIES: Final = str.maketrans(
     {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#x27;"}
@@ -40,6 +42,8 @@ class Notification(msgspec.Struct, frozen=True):
         data: the same data as in the event stream.
         count: the number of notifications that this one represents.
         alert: for an alarm or a warning, an ID that all messages about its problem share.
+        hook: for an alert, the only hook that it is meant for.
+        code: for an alert, the code of its warning, or of the problem behind its alarm.
         is_first, is_last: it opens its alert, or ends it.
         is_provisional: it is an alert of a host that had no master, and may only have been cut off.
     """
@@ -52,6 +56,8 @@ class Notification(msgspec.Struct, frozen=True):
     count: int = 1
     ip: str = ""
     alert: str = ""
+    hook: str = ""
+    code: str = ""
     is_first: bool = False
     is_last: bool = False
     is_provisional: bool = False
@@ -104,6 +110,9 @@ def summary_of(notifications: Sequence[Notification]) -> Notification:
 def matches_hook(hook: HookSettings, notification: Notification) -> bool:
     """Return whether a notification passes the filters of a hook."""
     subject = notification.subject
+    # `audience.py` has applied the other filters when the alert began.
+    if notification.alert:
+        return notification.hook == hook.name and (not hook.state or subject.state in hook.state)
     if subject.header == "gap":
         return "event" in hook.on and (not hook.address or subject.addresses[0] in hook.address)
     if hook.expected is not None and subject.state == "EXITED":
@@ -126,6 +135,9 @@ def render(
     values = {
         "id": notification.id,
         "alert": notification.alert,
+        "action": "resolve" if notification.is_last else "trigger",
+        "severity": _severity(notification),
+        "code": notification.code,
         "hook": hook.name,
         "on": subject.header,
         "text": notification.text
@@ -147,6 +159,25 @@ def render(
         return as_json({**variables, **counts, "data": notification.data}) + b"\n", variables
     escaped = {name: _escape(value, hook.media_type) for name, value in variables.items()}
     return f"{Template(hook.template).substitute(escaped)}\n".encode(errors="replace"), variables
+
+
+def _severity(notification: Notification) -> str:
+    """Return one of the four severities of PagerDuty's Events API v2."""
+    state = notification.subject.state
+    problem = PROBLEM_OF_PHASE.get(notification.code)
+    if notification.is_last:
+        return "info"
+    if state == "DOWN" or problem == "no_master":
+        return "critical"
+
+    # A pager keeps the urgency of an incident's first message, and DOWN may follow DEGRADED.
+    body = notification.data.get("body", {})
+    is_crash = state == "EXITED" and not body.get("expected", body.get("expected_exit"))
+    if state in _FAILED_STATES or is_crash or problem in ("unavailable", "failing"):
+        return "error"
+    if state in ("RAISED", "BACKOFF", "LATE") or notification.subject.header == "gap":
+        return "warning"
+    return "info"
 
 
 def _escape(value: str, media_type: str) -> str:

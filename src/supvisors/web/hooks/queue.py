@@ -25,6 +25,8 @@ WAITING_MAX: Final = 1000
 PAUSE_MAX_S: Final = 60
 #: A host normally follows the master again within this time after a partition.
 REJOIN_S: Final = 5
+#: How often a message that must wait is examined again.
+RECHECK_S: Final = 0.25
 
 
 class HookBacklog(msgspec.Struct):
@@ -47,6 +49,7 @@ class HookQueue:
         deliver: makes one attempt, given a notification and the number of dropped ones. It returns
             None on success.
         changed: called when the backlog has changed.
+        must_wait: returns whether a message must not be sent yet; see `AlertWatch.may_be_outdated`.
 
     Attributes:
         counts: the `sent`, `failed` and `dropped` counters since the server started.
@@ -60,12 +63,14 @@ class HookQueue:
         deliver: Callable[[Notification, int], Awaitable[DeliveryFailure | None]],
         changed: Callable[[], None],
         log: Log,
+        must_wait: Callable[[Notification], bool] = lambda _: False,
     ) -> None:
         self.hook = hook
         self.backlog = backlog
         self._deliver = deliver
         self._changed = changed
         self._log = log
+        self._must_wait = must_wait
         self._wakeup = asyncio.Event()
         self._sent_s: deque[float] = deque(maxlen=hook.rate[0])
         self._paused_until_s = 0.0
@@ -169,7 +174,9 @@ class HookQueue:
             # Retry-After applies to the receiver, so it also delays the following messages.
             while (wait_s := self._paused_until_s - time.monotonic()) > 0:
                 await asyncio.sleep(wait_s)
-            if notification.is_provisional and self._is_following:
+            while self._must_wait(notification) and not self._is_withdrawn(notification):
+                await asyncio.sleep(RECHECK_S)
+            if self._is_withdrawn(notification):
                 return
             if not await self.try_once(notification):
                 return
@@ -177,6 +184,13 @@ class HookQueue:
         facts = [("hook", self.hook.name), ("id", notification.id), ("text", notification.text)]
         self._log.write("error", "hook message dropped after the last retry", facts)
         self._drop(notification)
+
+    def _is_withdrawn(self, notification: Notification) -> bool:
+        """Return whether the first waiting message would contradict what the master has sent."""
+        if not (self._is_following and notification.alert):
+            return False
+        later = self.backlog.waiting[1:]
+        return notification.is_provisional or any(e.alert == notification.alert for e in later)
 
     def _drop(self, notification: Notification) -> None:
         self.backlog.dropped += notification.count

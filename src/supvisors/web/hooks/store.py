@@ -38,14 +38,16 @@ class HookState(msgspec.Struct):
         known: the last notification text for each object, to detect changes after a restart.
         speaker_pid: the PID of supervisord if this host is the one that sends the cluster-wide
             notifications, otherwise 0.
-        alerts: the last message about each alarm and warning.
+        alerts: by hook, the last message about each alarm and warning.
+        running_hosts: the hosts that were running when this one last had a master.
     """
 
     after: StreamId | None = None
     known: dict[str, str] = {}
     backlogs: dict[str, HookBacklog] = {}
     speaker_pid: int = 0
-    alerts: dict[str, Alert] = {}
+    alerts: dict[str, dict[str, Alert]] = {}
+    running_hosts: tuple[str, ...] = ()
 
 
 class HookStore:

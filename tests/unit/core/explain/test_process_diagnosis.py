@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.explain.diagnosis import format_duration
 from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,
@@ -13,6 +12,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.notice import format_duration
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster, ranks
