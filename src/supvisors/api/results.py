@@ -692,8 +692,8 @@ class HostStatistics(TypedDict):
 class ProcessStatistics(TypedDict):
     """The resource usage of one process and all its descendants.
 
-    `cpu_percent` is relative to one processor. `memory_bytes` is the proportional set size (PSS),
-    which counts shared pages once.
+    `cpu_percent` is relative to one processor. `cpu_s` is the processor time since the start.
+    `memory_bytes` is the proportional set size (PSS), which counts shared pages once.
     """
 
     date_ms: int
@@ -701,6 +701,7 @@ class ProcessStatistics(TypedDict):
     pid: int
     children: int
     cpu_percent: float
+    cpu_s: float
     memory_bytes: int
 
 

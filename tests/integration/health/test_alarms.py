@@ -79,7 +79,7 @@ def check_prometheus(directory: Path, caller: Caller) -> None:
     lines = caller.get("/metrics").body.decode().splitlines()
     samples = (line.rpartition(" ") for line in lines if line.startswith("supvisors_"))
     panels = json.loads((ROOT / "examples/http/grafana.json").read_text())["panels"]
-    queries = {panel["title"]: panel["targets"][0]["expr"] for panel in panels}
+    queries = {panel["title"]: panel["targets"][0]["expr"].replace("$job", "") for panel in panels}
     expected = {
         FIRED % "alertname, application": [
             '{alertname="SupvisorsApplicationFailed",application="shop"}'

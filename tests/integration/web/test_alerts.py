@@ -58,26 +58,35 @@ FAULTS: Final = {
 }
 
 
-def test_every_sample_alert_is_tested() -> None:
+def in_job(job: str, series: str) -> str:
+    name, _, labels = series.removesuffix("}").partition("{")
+    return f'{name}{{job="{job}",{labels}}}'
+
+
+def test_every_sample_alert_is_tested_and_has_a_severity() -> None:
     assert re.findall(r"alert: (\w+)", ALERTS.read_text()) == list(FAULTS)
+    assert len(re.findall(r"severity: (?:critical|warning)", ALERTS.read_text())) == len(FAULTS)
 
 
 @pytest.mark.needs("prometheus")
 @pytest.mark.parametrize("name", FAULTS)
 def test_each_alert_fires_for_its_fault_and_not_for_a_failover(tmp_path: Path, name: str) -> None:
-    expected = {FIRED % "alertname": [f'{{alertname="{name}"}}']}
+    """Another cluster, in which the same application is paused, changes nothing."""
     minutes = 250 if PAUSED in FAULTS[name] else 12
-    check_queries(tmp_path, HEALTHY | FAULTS[name], expected, minutes)
+    series = {in_job("supvisors-live", k): v for k, v in (HEALTHY | FAULTS[name]).items()}
+    series |= {in_job("supvisors-test", k): v for k, v in (HEALTHY | {PAUSED: "1x12"}).items()}
+    expected = {FIRED % "alertname, job": [f'{{alertname="{name}",job="supvisors-live"}}']}
+    check_queries(tmp_path, series, expected, minutes)
 
 
 @pytest.mark.needs("prometheus")
 @pytest.mark.parametrize("is_off", [0, 1])
 def test_silent_host_fires_alerts_unless_it_is_off_on_purpose(tmp_path: Path, is_off: int) -> None:
     series = {
-        SILENT: "0 1x11",
+        in_job("supvisors", SILENT): "0 1x11",
         'up{job="supvisors",instance="b"}': "1 0x11",
-        'supvisors_info{address="beta",instance="b"}': "1 stale",
-        'supvisors_address_off{address="beta",instance="a"}': f"0 {is_off}x11",
+        'supvisors_info{job="supvisors",address="beta",instance="b"}': "1 stale",
+        'supvisors_address_off{job="supvisors",address="beta",instance="a"}': f"0 {is_off}x11",
     }
     fired = ['{alertname="SupvisorsAgentDown"}', '{alertname="SupvisorsHostLost"}']
     check_queries(tmp_path, HEALTHY | series, {FIRED % "alertname": [] if is_off else fired})

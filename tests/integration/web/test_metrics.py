@@ -24,6 +24,9 @@ def test_metrics_reflect_process_restarts_failures_and_exit_codes(host: Host) ->
     assert metric("process_up", application="crash", process="crash") == 0
     assert metric("address_state", address="alpha", state="RUNNING") == metric("is_master") == 1
     assert metric("journal_bytes")
+    agent = {"application": "supvisors", "process": "supvisors"}
+    assert 0 < (metric("process_cpu_seconds_total", **agent) or 0) < 600
+    assert 10**6 < (metric("process_memory_bytes", **agent) or 0) < 10**9
     succeed(
         tool("promtool"), "check", "metrics", input=host.anonymous.get("/metrics").body.decode()
     )

@@ -219,6 +219,7 @@ def test_prometheus_scrapes_metrics_raises_alerts_and_runs_the_dashboard_queries
     }
     panels = json.loads((EXAMPLES / "grafana.json").read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel["targets"]]
+    queries = [each.replace("$job", "supvisors") for each in queries]
     queries += re.findall(r"supvisors_\w+(?:{.*?})?", (EXAMPLES / "alerts.yml").read_text())
     queries.remove("supvisors_application_unready_host")  # it needs a second host
 

@@ -48,6 +48,7 @@ def test_usage_of_a_program_includes_its_children(tmp_path: Path) -> None:
         pids = {"g:shell": pid, "g:gone": 2**30}
         (shell,) = wait_for(lambda: [each for each in meter.processes(pids) if each["cpu_percent"]])
     assert (shell["namespec"], shell["children"]) == ("g:shell", 1)
+    assert shell["cpu_s"] > 0
     assert shell["memory_bytes"] > 50_000_000
 
 

@@ -135,6 +135,7 @@ class UsageMeter:
                 pid=pid,
                 children=len(family) - 1,
                 cpu_percent=round(100 * max(0, used_s[pid]) / window_s, 1),
+                cpu_s=round(_cpu_s(family), 2),
                 memory_bytes=self._sizes[pid].size_bytes
                 or measure_memory(family, is_quick=True).size_bytes,
             )

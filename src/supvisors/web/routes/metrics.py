@@ -18,6 +18,7 @@ from starlette.types import ASGIApp
 
 from supvisors import __version__
 from supvisors.api.control_socket import GET_METRICS, AgentMetrics, ClusterSummary, NatsMetrics
+from supvisors.api.results import ProcessStatistics
 from supvisors.domain.model import (
     AddressState,
     ApplicationState,
@@ -111,6 +112,14 @@ METRICS: Final = {
     "process_last_exit_code": (
         "application process",
         "Exit code of the last run of the process on this host.",
+    ),
+    "process_cpu_seconds_total": (
+        "application process",
+        "CPU time of the running process and its descendants, unless statistics are disabled.",
+    ),
+    "process_memory_bytes": (
+        "application process",
+        "Memory (PSS) of the running process and its descendants, unless statistics are disabled.",
     ),
     "process_health": (
         "application process state",
@@ -257,6 +266,13 @@ def host_samples(measured: AgentMetrics) -> Iterator[Sample]:
         yield from _nats_samples(measured.nats)
 
 
+def _usage_samples(usage: Iterable[ProcessStatistics]) -> Iterator[Sample]:
+    for each in usage:
+        application, _, name = each["namespec"].partition(":")
+        yield "process_cpu_seconds_total", each["cpu_s"], application, name
+        yield "process_memory_bytes", each["memory_bytes"], application, name
+
+
 def _nats_samples(nats: NatsMetrics) -> Iterator[Sample]:
     yield "nats_connected", bool(nats.server)
     if nats.server:
@@ -287,7 +303,8 @@ class MetricsRoute:
 
     async def scrape(self, request: Request) -> ASGIApp:
         async with self._one_at_a_time:
-            samples = list(self._samples(await self._measure()))
+            measured, usage = await asyncio.gather(self._measure(), self._measure_usage())
+            samples = [*self._samples(measured), *_usage_samples(usage)]
             # Formatting 10,000 processes is slow, so use a thread to keep the streams running.
             return compressed(request, await asyncio.to_thread(exposition, samples), MEDIA_TYPE)
 
@@ -296,6 +313,18 @@ class MetricsRoute:
             return None
         response = await self._agent.call(GET_METRICS, timeout_s=AGENT_TIMEOUT_S)
         return None if response.fault else msgspec.json.decode(response.result, type=AgentMetrics)
+
+    async def _measure_usage(self) -> list[ProcessStatistics]:
+        """Return the usage of this host's processes, or nothing if that is unavailable."""
+        summary = self._feed.summary
+        if not summary.agent:
+            return []
+        response = await self._agent.call(
+            "get_process_statistics", [summary.address], timeout_s=AGENT_TIMEOUT_S
+        )
+        if response.fault:
+            return []
+        return msgspec.json.decode(response.result, type=list[ProcessStatistics])
 
     def _samples(self, measured: AgentMetrics | None) -> Iterator[Sample]:
         feed = self._feed
