@@ -37,6 +37,9 @@ _PHASES: Final = {
 #: The codes that are phases of one problem of their subject, each with the name of that problem.
 PROBLEM_OF_PHASE: Final = {code: name for name, codes in _PHASES.items() for code in codes.split()}
 
+#: The warnings about a scheduled job, which matter less than a service or a host that is down now.
+JOB_CODES: Final = frozenset({"job_failed", "job_overdue", "job_delayed"})
+
 
 @dataclass(frozen=True, slots=True)
 class Notice:

@@ -58,7 +58,7 @@ class HistoryEntry(NamedTuple):
             `what` is the name of the state that is assumed for the process.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
         code: what happened, such as `host_lost`.
-        crashes: for the kind `crash`, their number. The texts describe the latest one.
+        crashes: for the kind `crash`, their number. `why` describes the first one.
         address, first_ms, state, cause: as in the API's `HistoryEntryBody`.
     """
 

@@ -34,10 +34,9 @@ LENGTH_MAX: Final = 2_000
 #: does when a program that keeps failing restarts its application.
 REPEATS_MAX: Final = 5
 REPEAT_GAP_MS: Final = 15 * 60_000
-#: A crash belongs to the same loop as the previous one if it follows within this time.
-LOOP_GAP_MS: Final = 3_600_000
-#: The same after a run of less than `STABLE_S`, before which the master may pause for a day.
-PAUSED_LOOP_GAP_MS: Final = 48 * 3_600_000
+#: Without a healthy run in between, a crash belongs to the same loop as the previous one if it
+#: follows within this time. The master may pause for a day between two attempts.
+LOOP_GAP_MS: Final = 48 * 3_600_000
 #: An event that is this old was fetched after an outage, so its own time in seconds is better.
 FETCHED_AFTER_MS: Final = 3000
 #: These entries are derived from stored records, so an agent may offer the same one many times.
@@ -252,20 +251,31 @@ class SystemHistory:
         if not isinstance(output, Publish) or not isinstance(event := output.body, ProcessEvent):
             return
         facts = output.facts
+        if facts is None:
+            return
+        name = namespec(event.group, event.name)
+
+        # A healthy run ends a loop, so that the cause of a later crash is recorded. The facts of
+        # any other state still describe the previous run.
+        has_ended = event.state in (ProcessState.EXITED, ProcessState.STOPPED)
+        has_lasted = (facts.run_time_ms or 0) >= STABLE_S * 1000
+        if has_ended and (has_lasted or facts.cause == CauseCode.COMPLETED):
+            self._entries.last_crashes.pop((name, event.address), None)
+
         # FATAL follows the BACKOFF of the same crash.
-        if facts is None or facts.cause != CauseCode.CRASH or event.state is ProcessState.FATAL:
+        if facts.cause != CauseCode.CRASH or event.state is ProcessState.FATAL:
             return
         at_ms = time.time_ns() // NS_PER_MS
         if at_ms > event.now_s * 1000 + FETCHED_AFTER_MS:
             at_ms = event.now_s * 1000
-        name = namespec(event.group, event.name)
-        last = self._entries.last_crashes.get((name, event.address))
-        was_brief = (facts.run_time_ms or 0) < STABLE_S * 1000
-        gap_ms = PAUSED_LOOP_GAP_MS if was_brief else LOOP_GAP_MS
-        loop = 1, at_ms
-        if last is not None and at_ms < last.t_ms + gap_ms:
-            loop = last.crashes + 1, last.first_ms
+
         why = facts.reason[:LENGTH_MAX]
+        loop = 1, at_ms
+        last = self._entries.last_crashes.get((name, event.address))
+        if last is not None and at_ms < last.t_ms + LOOP_GAP_MS:
+            # The later crashes are often only an effect of the first, such as a stale lock file.
+            why = f"the first time, {last.why}" if last.crashes == 1 else last.why
+            loop = last.crashes + 1, last.first_ms
         self._append(HistoryEntry.of_crashes(at_ms, name, why, event.address, *loop))
 
     def _append(self, entry: HistoryEntry) -> None:

@@ -10,7 +10,7 @@ import pytest
 from supvisors.core.protocol.outputs import LogEntry, Publish
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal import HISTORY_ENTRIES_MAX
-from supvisors.journal.system_history import LOOP_GAP_MS, SystemHistory
+from supvisors.journal.system_history import SystemHistory
 from tests.support.journal.harness import JournalHarness
 
 
@@ -21,9 +21,10 @@ def ended(
     cause: str = "crash",
     run_time_ms: int = 2000,
     age_s: int = 0,
+    reason: str = "it was killed by signal 9",
 ) -> Publish:
     now_s = time.time_ns() // 1_000_000_000 - age_s
-    facts = ProcessFacts(None, 9, run_time_ms, reason="it was killed by signal 9", cause=cause)
+    facts = ProcessFacts(None, 9, run_time_ms, reason=reason, cause=cause)
     return Publish(ProcessEvent("shop", name, state, True, now_s, 0, host), (host, "b", 1), facts)
 
 
@@ -47,6 +48,29 @@ def test_completion_and_requested_stop_are_not_listed() -> None:
     assert lines(history) == []
 
 
+def test_crash_loop_keeps_its_first_cause() -> None:
+    history = SystemHistory(None)
+    history.add_crash(ended())
+    for _ in range(3):
+        history.add_crash(ended(reason="it exited with code 1"))
+    assert [each.why for each in history.since(0)] == ["the first time, it was killed by signal 9"]
+
+
+@pytest.mark.parametrize(
+    "healthy",
+    [
+        ended(state=ProcessState.STOPPED, cause="update", run_time_ms=600_000),
+        ended(cause="completed"),
+    ],
+)
+def test_healthy_run_ends_a_crash_loop(healthy: Publish) -> None:
+    history = SystemHistory(None)
+    history.add_crash(ended(age_s=900))
+    history.add_crash(healthy)
+    history.add_crash(ended(reason="it exited with code 1"))
+    assert [each.crashes for each in history.since(0)] == [1, 1]
+
+
 def test_crash_loop_stays_one_entry_across_agent_restarts(tmp_path: Path) -> None:
     for _ in range(3):
         harness = JournalHarness(tmp_path)
@@ -62,7 +86,7 @@ def test_crash_loop_stays_one_entry_across_agent_restarts(tmp_path: Path) -> Non
 
 @pytest.mark.parametrize(
     ("hours", "run_time_ms", "counts"),
-    [(1, 2000, [2]), (1, LOOP_GAP_MS, [1, 1]), (48, 2000, [1, 1])],
+    [(1, 2000, [2]), (0, 600_000, [1, 1]), (48, 2000, [1, 1])],
 )
 def test_crash_after_a_pause_begins_a_new_entry_only_if_the_program_had_worked(
     monkeypatch: pytest.MonkeyPatch, hours: int, run_time_ms: int, counts: list[int]

@@ -49,7 +49,8 @@ def history(
     """Show past host failures, crashes, updates and commands.
 
     Each line is one incident, oldest first: what happened, where the programs went, and how long
-    they were down. A crash loop is one line with a count, at the time of its latest crash.
+    they were down. A crash loop is one line with a count, at the time of its latest crash and with
+    the cause of its first. A run of ten minutes ends the loop.
 
     --verbose and --json list every entry, including the states of hosts, master elections and
     plans. An automatic restart that keeps recurring is listed at most five times. To include every

@@ -14,13 +14,14 @@ from supvisors.cli.remote.names import namespec_of
 from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
 
 if TYPE_CHECKING:
-    from supvisors.api.results import (
-        ClusterProblemBody,
-        IntentBody,
-        PlanBody,
-        StatusBody,
-        WarningBody,
-    )
+    pass
+from supvisors.api.results import (
+    ClusterProblemBody,
+    IntentBody,
+    PlanBody,
+    StatusBody,
+    WarningBody,
+)
 
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
@@ -66,9 +67,15 @@ def headline(status: StatusBody, part: StatusBody) -> str:
         down = [name for name in _applications_at(part, "Down") if name in waiting]
         return _without_master(status, masterless, down)
 
-    for level in ("Down", "Degraded"):
-        if applications := _applications_at(part, level):
-            return _about_applications(status, applications, level)
+    if down := _applications_at(part, "Down"):
+        return _about_applications(status, down, "Down")
+
+    # Last night's failed job must not hide a dead host, or another application's dead worker.
+    degraded = _applications_at(part, "Degraded")
+    if part["problems"] and not _is_about_job(part["problems"][0]):
+        degraded = [name for name in degraded if not _is_degraded_by_job(status, name)]
+    if degraded:
+        return _about_applications(status, degraded, "Degraded")
 
     if part["problems"]:
         return f"{cause_of(status, part['problems'][0])}."
@@ -113,6 +120,16 @@ def members_of(status: StatusBody, application: str) -> list[str]:
 def _applications_at(status: StatusBody, level: str) -> list[str]:
     health = status["application_health"]
     return [name for name in health if health[name] == level and name not in OWN_GROUPS]
+
+
+def _is_degraded_by_job(status: StatusBody, application: str) -> bool:
+    """Return whether the worst problem of an application is that of a scheduled job."""
+    problem = problem_of(status, members_of(status, application))
+    return problem is not None and _is_about_job(problem)
+
+
+def _is_about_job(problem: ClusterProblemBody) -> bool:
+    return problem["code"].startswith("job_")
 
 
 def _about_applications(status: StatusBody, applications: list[str], level: str) -> str:

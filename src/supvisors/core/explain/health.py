@@ -24,7 +24,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.domain.notice import HTTP_NOT_ANSWERING, Notice, by_id
+from supvisors.domain.notice import HTTP_NOT_ANSWERING, JOB_CODES, Notice, by_id
 from supvisors.domain.patterns import OWN_GROUPS
 
 #: Further problems are combined into one.
@@ -301,9 +301,10 @@ def _root(finding: Finding, down: Mapping[str, Finding]) -> Finding:
     return root
 
 
-def _severity(group: Sequence[Finding]) -> tuple[int, int, str]:
+def _severity(group: Sequence[Finding]) -> tuple[bool, int, int, str]:
+    is_job = all(each.warning is not None and each.warning.code in JOB_CODES for each in group)
     worst = _worst(each.impact for each in group)
-    return -_RANK[worst], _ORDER[group[0].cause], group[0].subject
+    return is_job, -_RANK[worst], _ORDER[group[0].cause], group[0].subject
 
 
 def _warnings(group: Iterable[Finding]) -> tuple[Notice, ...]:

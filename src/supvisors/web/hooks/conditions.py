@@ -11,6 +11,7 @@ from supvisors.domain.model import AlarmStatus, CauseCode
 from supvisors.domain.notice import (
     APPLICATION_PAUSED,
     HTTP_NOT_ANSWERING,
+    JOB_CODES,
     PROBLEM_OF_PHASE,
     REPORTED_BY,
     Notice,
@@ -292,7 +293,7 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluste
 def _rank_as_cause(problem: Mapping[str, Any]) -> tuple[bool, bool, bool]:
     """Return a key that sorts the problem which best explains an alarm first."""
     # Last night's failed job is not why the application is down now.
-    is_job = PROBLEM_OF_PHASE.get(problem["code"]) == "job"
+    is_job = problem["code"] in JOB_CODES
 
     # When one program moves its application, all others are down too. Only the cause has a hint.
     return is_job, not problem["subject"].startswith("host:"), not problem["hint"]

@@ -268,6 +268,7 @@ def test_problems_and_their_processes_are_bounded() -> None:
     cluster.lose("gamma")
     (problem,) = fields_of(cluster.core)["problems"]
     assert (len(problem["processes"]), problem["more"]) == (PROCESSES_MAX, 35)
+    assert problem["applications"] == ["shop"]
     cluster = ManagedCluster({}, plain=names)
     for name in names:
         cluster.report_states(name, "alpha", S.STARTING, S.BACKOFF, S.FATAL)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.explain.dry_run import try_request
-from supvisors.core.explain.health import assess_health
+from supvisors.core.explain.health import assess_health, group_problems
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
@@ -57,6 +57,17 @@ def test_a_failed_run_degrades_until_a_run_succeeds(cluster: ManagedCluster) -> 
     cluster.report_states(JOB, "beta", S.EXITED)
     cluster.run_for(2)
     assert (level(cluster), cluster.core.view().warnings) == (HealthLevel.HEALTHY, ())
+
+
+def test_a_failed_run_ranks_after_a_process_that_is_down() -> None:
+    cluster = shop(RULES)
+    cluster.run_for(5)
+    assert cluster.run_for(55) == [START]
+    cluster.report_states(JOB, "beta", S.EXITED, expected=False)
+    cluster.run_for(1)
+    cluster.report_states("shop:web", "beta", S.EXITED, expected=False)
+    subjects = [each.subject for each in group_problems(cluster.core.view())]
+    assert subjects[:2] == ["process:shop:web", f"process:{JOB}"]
 
 
 def test_runs_do_not_overlap(cluster: ManagedCluster) -> None:
