@@ -163,6 +163,7 @@ _web_cannot_start: Final = partial(_break_elsewhere, WEB, "cannot start")
 
 CONDITIONS: Final = {
     "healthy": Condition(),
+    "host-nearly-full": Condition(option=("program:web", "expected_loading", "60")),
     "drained": Condition(_drain_host),
     "stayed-on-drained": Condition(_drain_in_vain, is_tied=True),
     "paused": Condition(lambda stage: stage.operator.run("pause", "shop", "")),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.pairs.cells import CELLS, run_cells
+from tests.simulation.pairs.cells import CELLS, Cell, run_cells
 from tests.simulation.pairs.exceptions import EXCUSES, unexcused
 from tests.simulation.pairs.table import CONDITIONS, FAILOVERS
 
@@ -24,6 +24,14 @@ def test_each_command_meets_the_three_expectations(failover: str, condition: str
 
     hint = "For the timeline of a cell, run: python -m tests.simulation.pairs CELL"
     assert not faults, "\n".join([*faults, hint])
+
+
+@pytest.mark.parametrize("failover", FAILOVERS)
+def test_good_update_succeeds_on_a_nearly_full_host(failover: str) -> None:
+    """A needless refusal changes nothing, so it would meet the three expectations."""
+    ((_, outcome),) = run_cells([Cell(failover, "host-nearly-full", "good-update")])
+
+    assert outcome.error == ""
 
 
 @pytest.mark.parametrize("index", range(len(EXCUSES)), ids=[each.cells[0] for each in EXCUSES])

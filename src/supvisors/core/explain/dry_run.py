@@ -168,9 +168,16 @@ def try_update(snapshot: SnapshotSource, update: PlannedUpdate) -> DryRunOutcome
     """Return the starts that would follow a deployment's stops, and the programs left down."""
     cluster, applications = snapshot(None)
     builder = UpdatedSlots(cluster, applications, update)
-    simulation = _Simulation(cluster, [builder.application(each) for each in applications])
+    updated = [builder.application(each) for each in applications]
+    simulation = _Simulation(cluster, updated)
+
+    # A program that the update has stopped must not compete with its own next start for room.
+    for old, new in zip(applications, updated, strict=True):
+        for before, after in zip(old.slots, new.slots, strict=True):
+            simulation.update_loadings(before, after)
     outcome = simulation.run(lambda _status: False)
 
+    cluster = replace(cluster, hosts=simulation.hosts)
     problems = []
     for each in simulation.outcomes():
         slot = each.slot
@@ -546,10 +553,16 @@ class _Simulation:
             return slot
 
         slot = replace(slot, reports=reports)
-        for sign, each in ((-1, before), (1, slot)):
-            for host in {*self._hosts_of(each), each.reserved_on} & self.hosts.keys():
-                self.hosts[host] = self.hosts[host].with_runs(slot.rule, sign)
+        self.update_loadings(before, slot)
         return slot
+
+    def update_loadings(self, before: Slot, after: Slot) -> None:
+        """Move the loading of a program or replica to the hosts that it has after a change."""
+        if after is before:
+            return
+        for sign, each in ((-1, before), (1, after)):
+            for host in {*self._hosts_of(each), each.reserved_on} & self.hosts.keys():
+                self.hosts[host] = self.hosts[host].with_runs(after.rule, sign)
 
     def _hosts_of(self, slot: Slot) -> set[str]:
         """Return the hosts on which a program or replica runs or is about to start."""
