@@ -99,6 +99,13 @@ def _drain_in_vain(stage: Stage) -> None:
     assert stage.host == host
 
 
+def _overbook_host(stage: Stage) -> None:
+    """Raise the loading of the running web server, so that it no longer fits beside the blog."""
+    if stage.host != stage.cluster.host_of("blog:blog"):
+        stage.operator.move("blog:*", stage.host)
+    stage.operator.update(_heavier(stage, stage.release))
+
+
 def _scale_down(stage: Stage) -> None:
     stage.workers = 1
     stage.operator.run("scale", "shop:worker", 1, True)
@@ -164,6 +171,7 @@ _web_cannot_start: Final = partial(_break_elsewhere, WEB, "cannot start")
 CONDITIONS: Final = {
     "healthy": Condition(),
     "host-nearly-full": Condition(option=("program:web", "expected_loading", "60")),
+    "host-overbooked": Condition(_overbook_host),
     "drained": Condition(_drain_host),
     "stayed-on-drained": Condition(_drain_in_vain, is_tied=True),
     "paused": Condition(lambda stage: stage.operator.run("pause", "shop", "")),

@@ -474,6 +474,8 @@ class Orchestrator:
             self._exchange.handle_reports((name, host) for name in reports.of_host(host))
         if not self._is_member:
             self.control_loop.mark_all()
+            for host in self._shared.addresses.names:  # `expected_loading` may have changed
+                self.control_loop.update_load(host)
 
     def _send_later_rules(self) -> None:
         """Send the master the stored rules that it has missed."""
