@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import errno
+import io
+import os
+import struct
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+_FUSE_REQUEST_BYTES = 2**16
 
 
 class Disk:
@@ -55,18 +60,33 @@ def mounted_disk(path: Path, size_mb: int = 8) -> Iterator[Disk]:
 
 
 @contextmanager
-def hanging(path: Path) -> Iterator[None]:
+def hanging(path: Path) -> Iterator[io.FileIO]:
     """Cover a directory with a file system that has no server. Fail if the block waits for it."""
     with open("/dev/fuse", "r+b", buffering=0) as device:
-        options = "fd=0,rootmode=40000,user_id=0,group_id=0"
+        options = "fd=0,rootmode=40000,user_id=0,group_id=0,allow_other"
         command = ["mount", "-cin", "-t", "fuse", "-o", options, "none", str(path)]
         subprocess.run(command, stdin=device, check=True)
         rescue = threading.Timer(10, device.close)
         rescue.start()
         try:
-            yield
+            yield device
             assert not device.closed, "the caller has waited for the disk"
         finally:
             rescue.cancel()
             device.close()
             subprocess.run(["umount", "-cil", path], check=True)
+
+
+@contextmanager
+def swallowing(path: Path) -> Iterator[Callable[[], bool]]:
+    """Like `hanging`, with a server that takes requests and never responds.
+
+    Yield a function that takes one request, and returns whether there was any. The process that
+    has made this request survives SIGKILL.
+    """
+    with hanging(path) as device:
+        (number,) = struct.unpack_from("8xQ", device.read(_FUSE_REQUEST_BYTES))
+        # The response to FUSE_INIT: length, error, number, version 7.22 and no features.
+        device.write(struct.pack("IiQII16x", 40, 0, number, 7, 22))
+        os.set_blocking(device.fileno(), False)
+        yield lambda: bool(device.read(_FUSE_REQUEST_BYTES))

@@ -8,6 +8,7 @@ import re
 import shutil
 import stat
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 from supvisors.files.exposure import exposed
@@ -34,7 +35,7 @@ def why_not_as_root(
     commands = filter(None, (shutil.which(word, path=search_path) for word in words))
     for word in {*commands, *argv, *words}:
         with contextlib.suppress(OSError, ValueError):  # the word is no file
-            path = os.path.join(os.path.abspath(directory), word)
+            path = str(Path(directory, word).absolute())
             if exposed(path, ()) or (os.path.isfile(path) and _is_shared(os.stat(path))):
                 return "the command would run as root, but another user can change its files"
     return ""

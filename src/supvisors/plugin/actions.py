@@ -31,7 +31,6 @@ from supvisors.plugin.config.config_hook import (
     check_command,
     process_num_of,
     section_of,
-    working_directory,
 )
 from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
@@ -299,7 +298,7 @@ class SupervisorActions:
         }
 
         if commands:
-            facts["directory"] = config.directory or working_directory() or "/"
+            facts["directory"] = config.directory or ""
             facts["environment"] = _environment(hooks)
             facts["root_commands"] = [name for name in sections if allows_root(sections[name])]
             groups = self._supervisord.options.process_group_configs

@@ -1,17 +1,15 @@
-"""The counting of failures, and single attempts against real servers and commands."""
+"""The counting of failures, and single attempts against real servers."""
 
 from __future__ import annotations
 
 import asyncio
-import os
-import pwd
 import ssl
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from supvisors.agent.checks.probes import AttemptError, probe_command, probe_http, probe_tcp
+from supvisors.agent.checks.probes import AttemptError, probe_http, probe_tcp
 from supvisors.agent.checks.schedule import (
     FailureCounts,
     PauseDetector,
@@ -19,7 +17,6 @@ from supvisors.agent.checks.schedule import (
     first_delay_s,
 )
 from supvisors.domain.runs import CheckOutcome
-from tests.support.live.harness import alive, wait_for
 from tests.support.ports import free_port
 
 
@@ -159,49 +156,3 @@ def test_closed_port_fails_but_an_impossible_port_is_no_result() -> None:
     assert asyncio.run(probe_tcp(f"localhost:{free_port()}")) == "connection refused"
     with pytest.raises(AttemptError, match="80100 is not a port"):
         asyncio.run(probe_tcp("127.0.0.1:80100"))
-
-
-def run_command(script: str, uid: int) -> tuple[str, str]:
-    output = bytearray()
-    failure = asyncio.run(probe_command(["bash", "-c", script], {"OWN": "1"}, "/usr", uid, output))
-    return failure, output.decode()
-
-
-def test_exit_of_a_command_kills_the_other_process_groups_of_its_session() -> None:
-    failure, output = run_command("set -m; sleep 1000 & echo $!; exit 3", os.geteuid())
-    assert failure == "exit code 3"
-    wait_for(lambda: not alive(int(output)), "the forked process is killed")
-
-
-def test_cancelling_many_commands_at_once_kills_all_their_sessions(tmp_path: Path) -> None:
-    files = [tmp_path / str(number) for number in range(5)]
-    script = 'set -m; sleep 1000 & echo $$ $! > "$0.new"; mv "$0.new" "$0"; wait'
-
-    async def start_and_cancel() -> None:
-        commands = (["bash", "-c", script, str(file)] for file in files)
-        probes = asyncio.gather(
-            *(probe_command(each, {}, "/", 0, bytearray()) for each in commands)
-        )
-        await asyncio.to_thread(wait_for, lambda: all(file.exists() for file in files))
-        probes.cancel()
-        with pytest.raises(asyncio.CancelledError):
-            await probes
-        leaders, forked = zip(*(file.read_text().split() for file in files), strict=True)
-        await asyncio.to_thread(wait_for, lambda: not any(alive(int(pid)) for pid in forked))
-        await asyncio.to_thread(wait_for, lambda: not {*leaders} & {*os.listdir("/proc")})  # reaped
-
-    asyncio.run(start_and_cancel())
-
-
-def test_exit_is_detected_without_a_pidfd(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(os, "pidfd_open", raising=False)
-    failure, output = run_command("seq 50000; exit 3", os.geteuid())
-    assert (failure, len(output), output.split()[-1]) == ("exit code 3", 200, "50000")
-
-
-@pytest.mark.needs("root")
-def test_command_runs_as_the_user_of_the_program_without_our_environment() -> None:
-    user = pwd.getpwnam("nobody")
-    script = "id -u; id -G; pwd; tr '\\0' '\\n' < /proc/$$/environ | cut -d= -f1"
-    _, output = run_command(script, user.pw_uid)
-    assert output.split() == [str(user.pw_uid), str(user.pw_gid), "/usr", "OWN"]

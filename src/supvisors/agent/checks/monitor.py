@@ -26,13 +26,8 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from supvisors.agent.checks.probes import (
-    AttemptError,
-    MemoryProbe,
-    probe_command,
-    probe_http,
-    probe_tcp,
-)
+from supvisors.agent.checks.commands import CommandProbe
+from supvisors.agent.checks.probes import AttemptError, MemoryProbe, probe_http, probe_tcp
 from supvisors.agent.checks.schedule import (
     GRID_S,
     FailureCounts,
@@ -115,7 +110,7 @@ class ExecutionFacts(msgspec.Struct):
     commands: dict[str, tuple[list[str], str]]
     notify: Literal["none", "open", "lost"]
     is_adopted: bool
-    directory: str = "/"
+    directory: str = ""
     environment: dict[str, str] = {}
     root_commands: list[str] = []
     has_other_users: bool = False
@@ -138,7 +133,6 @@ class Host:
     Attributes:
         name: the value of `%(host)s`.
         slots: by group, section of the program and element of the rules.
-        spawning: lets one command start per iteration of the event loop, which each start blocks.
     """
 
     name: str
@@ -148,7 +142,7 @@ class Host:
     slots: defaultdict[tuple[str, str, str], asyncio.Semaphore] = field(
         default_factory=lambda: defaultdict(lambda: asyncio.Semaphore(ATTEMPTS_MAX))
     )
-    spawning: asyncio.Lock = field(default_factory=asyncio.Lock)
+    commands: CommandProbe = field(default_factory=CommandProbe)
     pauses: PauseDetector = field(default_factory=lambda: PauseDetector(now_s()))
     memory: MemoryProbe = field(default_factory=MemoryProbe)
 
@@ -631,12 +625,9 @@ class Monitor:
         output = bytearray()
         group = self._namespec.partition(":")[0]
         try:
-            async with self._host.slots[group, self._facts.section, element]:
-                if check.kind is CheckKind.EXEC:
-                    async with self._host.spawning:
-                        await asyncio.sleep(0)
-                async with asyncio.timeout(check.timeout_s):
-                    failure = await self._probe(check, output)
+            slots = self._host.slots[group, self._facts.section, element]
+            async with slots, asyncio.timeout(check.timeout_s):
+                failure = await self._probe(element, check, output)
         except TimeoutError:
             failure = f"timed out after {check.timeout_s} s"
         except AttemptError as error:
@@ -655,7 +646,7 @@ class Monitor:
             self._host.log.write("info", f"the result of a {element} command changed", facts)
         return failure
 
-    async def _probe(self, check: Check, output: bytearray) -> str:
+    async def _probe(self, element: str, check: Check, output: bytearray) -> str:
         facts = self._facts
         if check.kind in (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC) and not has_spare_files():
             raise AttemptError(*_NO_SPARE_FILES)
@@ -670,7 +661,7 @@ class Monitor:
             case CheckKind.LOG:
                 return await self._search_logs(check.target)
             case CheckKind.EXEC:
-                return await self._run_command(check.target, output)
+                return await self._run_command(element, check.target, output)
 
         if facts.is_ready:  # the plugin has received it before the rule
             return ""
@@ -680,7 +671,7 @@ class Monitor:
         since = " since RELOADING=1 or STOPPING=1" if facts.paused_s else ""
         return f"READY=1 was not received{since}" if facts.notify == "open" else ""
 
-    async def _run_command(self, name: str, output: bytearray) -> str:
+    async def _run_command(self, element: str, name: str, output: bytearray) -> str:
         facts = self._facts
         argv, problem = facts.commands[name]
         if argv and facts.uid == os.geteuid() == 0 and name not in facts.root_commands:
@@ -694,7 +685,14 @@ class Monitor:
 
         try:
             if argv:
-                return await probe_command(argv, variables, facts.directory, facts.uid, output)
+                return await self._host.commands.probe(
+                    (self._namespec, element),
+                    argv,
+                    variables=variables,
+                    directory=facts.directory,
+                    uid=facts.uid,
+                    output=output,
+                )
         except AttemptError as error:
             problem = str(error)
         raise _InvalidCommandError(

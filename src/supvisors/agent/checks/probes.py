@@ -2,39 +2,30 @@
 
 A probe returns why the attempt failed, or '' on success. That text is visible to all subscribers,
 so it never contains data from the program. The caller enforces the timeout by cancelling the probe.
+The probe for `exec` is in `commands.py`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import errno
 import functools
 import ipaddress
 import os
-import pwd
 import re
-import signal
 import socket
 import ssl
 import string
-import subprocess
 import time
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
 from supvisors.daemon.memory import Memory, measure_memory
 from supvisors.daemon.tasks import in_thread
 from supvisors.domain.notice import Notice
-from supvisors.supervision.process_tree import ProcessStat, ProcessTree, all_pids
+from supvisors.supervision.process_tree import ProcessStat, ProcessTree
 
-#: How much of the end of a command's output is kept.
-OUTPUT_BYTES: Final = 200
-#: The pause after each read of a command's output, and between polls for its exit.
-_POLL_S: Final = 0.04
-_PIPE_BYTES: Final = 64 * 1024
-_KILL_PASSES_MAX: Final = 10
 REDIRECTS_MAX: Final = 5
 _REDIRECT_STATUSES: Final = (301, 302, 303, 307, 308)
 _LOOPBACK_NAMES: Final = frozenset({"localhost", "127.0.0.1", "::1"})
@@ -53,9 +44,6 @@ _LOCAL_ERRNOS: Final = frozenset(
     }
 )
 _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})\s")
-
-#: The sessions that `_kill_session` has yet to look for in /proc.
-_ending_sessions: Final[set[int]] = set()
 
 _Result = TypeVar("_Result")
 
@@ -77,7 +65,7 @@ async def probe_tcp(target: str) -> str:
     try:
         (await _connect(host.strip("[]"), port)).close()
     except OSError as error:
-        return _describe(error)
+        return describe_error(error)
     return ""
 
 
@@ -106,7 +94,7 @@ async def probe_http(target: str, headers: Sequence[tuple[str, str]] = ()) -> st
             if not _is_same_server(url, server, fields["Host"]):
                 return "redirected to another host, port or scheme. Hint: check the final URL"
     except OSError as error:
-        return _describe(error)
+        return describe_error(error)
     except (ValueError, EOFError, asyncio.LimitOverrunError):
         return "the response is not HTTP"
     return f"more than {REDIRECTS_MAX} redirects. Hint: check a URL that does not redirect"
@@ -192,7 +180,7 @@ async def _connect(host: str, port: str) -> socket.socket:
         if failure.errno not in _LOCAL_ERRNOS:
             raise failure
     raise AttemptError(
-        f"cannot open a connection ({_describe(errors[0])})",
+        f"cannot open a connection ({describe_error(errors[0])})",
         "check the address, and the agent's limit on open files",
     )
 
@@ -236,165 +224,11 @@ async def _resolve(host: str) -> list[str]:
     return [str(address[0]) for *_, address in found]
 
 
-def _describe(error: OSError) -> str:
+def describe_error(error: OSError) -> str:
+    """Return the cause of an error, without a path or data from the program."""
     if isinstance(error, ssl.SSLError):
         return "TLS error"
     return os.strerror(error.errno).lower() if error.errno else "connection lost"
-
-
-# --- exec ----------------------------------------------------------------------------------
-
-
-async def probe_command(
-    argv: Sequence[str], variables: Mapping[str, str], directory: str, uid: int, output: bytearray
-) -> str:
-    """Run a command in a new session, and kill that session when the command ends or is cancelled.
-
-    Args:
-        variables: its environment, whose PATH is used to find it.
-        uid: the program's user, which applies if the agent runs as root.
-        output: receives the end of its stdout and stderr.
-
-    Raises:
-        AttemptError: the command cannot be executed.
-    """
-    try:
-        child = subprocess.Popen(
-            argv,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            cwd=directory,
-            env=variables,
-            start_new_session=True,
-            **_credentials(uid),
-        )
-    except (OSError, ValueError, KeyError) as error:
-        why = _describe(error) if isinstance(error, OSError) else "invalid command or user"
-        if isinstance(error, OSError) and error.filename == directory:
-            why = f"the program's directory: {why}"
-        raise AttemptError(f"cannot execute the command ({why})") from error
-
-    assert child.stdout is not None
-    reader = _OutputReader(child.stdout.fileno(), output)
-    try:
-        ended = await _wait_for_exit(child.pid)
-    finally:
-        reader.close()
-        child.stdout.close()
-        try:
-            await _kill_session(child.pid)
-        finally:
-            _reap(child)
-
-    if ended.si_code != os.CLD_EXITED:
-        return f"killed by signal {ended.si_status}"
-    return f"exit code {ended.si_status}" if ended.si_status else ""
-
-
-@functools.cache
-def _credentials(uid: int) -> dict[str, Any]:
-    if os.geteuid() != 0 or uid == 0:
-        return {}
-    user = pwd.getpwuid(uid)
-    groups = os.getgrouplist(user.pw_name, user.pw_gid)
-    return {"user": uid, "group": user.pw_gid, "extra_groups": groups}
-
-
-class _OutputReader:
-    """Keeps the end of a command's output. It pauses after each read to slow down a flood."""
-
-    def __init__(self, pipe: int, output: bytearray) -> None:
-        os.set_blocking(pipe, False)
-        self._pipe = pipe
-        self._output = output
-        self._loop = asyncio.get_running_loop()
-        self._pause: asyncio.TimerHandle | None = None
-        self._resume()
-
-    def close(self) -> None:
-        """Read what is left in the pipe, and stop watching it."""
-        self._loop.remove_reader(self._pipe)
-        if self._pause is not None:
-            self._pause.cancel()
-        self._read()
-
-    def _resume(self) -> None:
-        self._loop.add_reader(self._pipe, self._read_and_pause)
-
-    def _read_and_pause(self) -> None:
-        self._loop.remove_reader(self._pipe)
-        if self._read():
-            self._pause = self._loop.call_later(_POLL_S, self._resume)
-
-    def _read(self) -> bool:
-        """Read once; return False at the end of the output."""
-        try:
-            data = os.read(self._pipe, _PIPE_BYTES)
-        except BlockingIOError:
-            return True
-        self._output[:] = (self._output + data[-OUTPUT_BYTES:])[-OUTPUT_BYTES:]
-        return bool(data)
-
-
-async def _wait_for_exit(pid: int) -> os.waitid_result:
-    """Wait for a child's exit. It is not reaped, so the ID of its session cannot be reused."""
-    # Some kernels and Python builds have no pidfd. Only then does a hanging command cost CPU time.
-    with contextlib.suppress(AttributeError, OSError), contextlib.ExitStack() as stack:
-        pidfd = os.pidfd_open(pid)
-        stack.callback(os.close, pidfd)
-        loop = asyncio.get_running_loop()
-        has_exited = asyncio.Event()
-        loop.add_reader(pidfd, has_exited.set)
-        stack.callback(loop.remove_reader, pidfd)
-        await has_exited.wait()
-    while (ended := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)) is None:
-        await asyncio.sleep(_POLL_S)
-    return ended
-
-
-async def _kill_session(session: int) -> None:
-    """Kill all process groups of a session, including those that appear meanwhile.
-
-    Finding them needs a scan of /proc. Sessions that end in the same iteration of the event loop
-    share that scan, because one for each of several hundred would block the loop for seconds.
-    """
-    _kill_groups({session})
-    _ending_sessions.add(session)
-    try:
-        await asyncio.sleep(0)
-    finally:
-        if session in _ending_sessions:
-            killed = set(_ending_sessions)
-            for _ in range(_KILL_PASSES_MAX):
-                if not (groups := _groups_of(_ending_sessions) - killed):
-                    break
-                _kill_groups(groups)
-                killed |= groups
-            _ending_sessions.clear()
-
-
-def _kill_groups(groups: set[int]) -> None:
-    for group in groups:
-        with contextlib.suppress(OSError):
-            os.killpg(group, signal.SIGKILL)
-
-
-def _groups_of(sessions: set[int]) -> set[int]:
-    groups = set()
-    with contextlib.suppress(OSError):
-        for pid in all_pids():
-            try:
-                if os.getsid(pid) in sessions:
-                    groups.add(os.getpgid(pid))
-            except OSError:  # it has exited
-                continue
-    return groups
-
-
-def _reap(child: subprocess.Popen[bytes]) -> None:
-    if child.poll() is None:
-        asyncio.get_running_loop().call_later(_POLL_S, _reap, child)
 
 
 # --- memory_limit --------------------------------------------------------------------------

@@ -64,6 +64,7 @@ class HealthChecks:
         """End all checks."""
         while self._monitors:
             self._monitors.popitem()[1].close()
+        self._host.commands.close()
 
     def _update(self, namespecs: Iterable[str]) -> None:
         for namespec in namespecs:
