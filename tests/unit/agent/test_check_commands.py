@@ -7,6 +7,7 @@ import os
 import pwd
 import signal
 import socket
+import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import closing
@@ -22,6 +23,10 @@ from tests.support.disks import hanging, swallowing
 from tests.support.live.harness import alive, wait_for
 
 NOBODY = pwd.getpwnam("nobody")
+STAT_IN_THREAD = (
+    f"{sys.executable} -Sc "
+    "'import os, sys, threading; threading.Thread(target=os.stat, args=sys.argv[1:]).start()'"
+)
 
 
 @pytest.fixture
@@ -136,11 +141,14 @@ def test_exit_code_127_is_a_failure_of_the_check(commands: CommandProbe) -> None
     assert run_script(commands, "exit 127")[0] == "exit code 127"
 
 
-def test_a_launcher_that_has_died_is_replaced(commands: CommandProbe) -> None:
+def test_a_launcher_that_has_died_is_replaced_and_leaves_no_command(
+    commands: CommandProbe, tmp_path: Path
+) -> None:
     run_script(commands, "exit 0")
     first = launcher_process()
     with pytest.raises(AttemptError, match="launcher"):
-        run_script(commands, "kill -KILL $PPID")
+        run_script(commands, f"sleep 999 & echo $$ $! > {tmp_path}/pids; kill -KILL $PPID; wait")
+    wait_for(lambda: not any(alive(int(pid)) for pid in (tmp_path / "pids").read_text().split()))
     wait_for(lambda: first.status() == "zombie")
     assert run_script(commands, "true")[0] == ""
 
@@ -220,7 +228,11 @@ def test_a_child_that_is_stopped_before_exec_holds_nothing_and_delays_no_other_c
 
 @pytest.mark.slow
 @pytest.mark.needs("root", "fuse")
-@pytest.mark.parametrize("script", ['exec stat "$0/file"', 'stat "$0/file"; true'])
+@pytest.mark.parametrize(
+    "script",
+    ['exec stat "$0/file"', 'stat "$0/file"; true', f'{STAT_IN_THREAD} "$0/file"; true'],
+    ids=["command", "its child", "a thread of its child"],
+)
 def test_a_process_that_cannot_be_killed_does_not_lead_to_more_of_them(
     commands: CommandProbe, tmp_path: Path, script: str
 ) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import marshal
 import os
 import pwd
+import signal
 import socket
 import subprocess
 import sys
@@ -17,6 +18,7 @@ from weakref import WeakValueDictionary
 from supvisors.agent.checks import launcher
 from supvisors.agent.checks.probes import AttemptError, describe_error
 from supvisors.daemon.tasks import in_thread
+from supvisors.supervision.process_tree import ProcessTree
 
 #: How much of the end of a command's output is kept.
 OUTPUT_BYTES: Final = 200
@@ -113,7 +115,11 @@ class CommandProbe:
         try:
             with suppress(ConnectionError):  # the launcher has reported that it cannot fork
                 await loop.sock_sendall(channel, request)
-            return await loop.sock_recv(channel, _OUTCOME_BYTES)
+            outcome = await loop.sock_recv(channel, _OUTCOME_BYTES)
+            if not outcome:  # the launcher has died, so nothing else would end the command
+                inode = os.fstat(pipe).st_ino
+                await in_thread(lambda: _kill_writers(inode))
+            return outcome
         finally:
             reader.close()
             os.close(pipe)
@@ -173,6 +179,13 @@ def _request(
     return marshal.dumps(
         ([*map(encode, paths)], [*map(encode, argv)], environment, encode(directory), user)
     )
+
+
+def _kill_writers(pipe_inode: int) -> None:
+    """Kill the process groups that have a pipe as their output."""
+    for pid in ProcessTree().attached_to([pipe_inode]):
+        with suppress(OSError):
+            os.killpg(os.getpgid(pid), signal.SIGKILL)
 
 
 def _after_end_of_channel(channel: int, callback: Callable[[], None]) -> None:

@@ -39,6 +39,9 @@ _PAUSE_MAX_S = 1.0
 _KILL_PASSES_MAX = 10
 #: The child's only descriptor besides the standard streams.
 _CHANNEL = 3
+#: Positions in /proc/PID/stat, after the name of the process.
+_STATE_FIELD = 0
+_THREADS_FIELD = 17
 
 
 class _Launcher:
@@ -156,7 +159,7 @@ def _kill_sessions(sessions: set[int]) -> set[int]:
             session = os.getsid(pid)
             if session not in sessions or pid == session:
                 continue
-            if not _is_zombie(pid):  # in a container, nothing may reap it
+            if not _has_exited(pid):  # in a container, nothing may reap a zombie
                 occupied.add(session)
             os.killpg(os.getpgid(pid), signal.SIGKILL)
         except OSError:  # it has exited, or belongs to another user
@@ -164,9 +167,11 @@ def _kill_sessions(sessions: set[int]) -> set[int]:
     return occupied
 
 
-def _is_zombie(pid: int) -> bool:
+def _has_exited(pid: int) -> bool:
     with open(f"/proc/{pid}/stat", "rb", buffering=0) as stream:
-        return stream.read(4096).rpartition(b")")[2].startswith(b" Z")
+        fields = stream.read(4096).rpartition(b")")[2].split()
+    # A process is shown as a zombie once its main thread has exited, even if another one hangs.
+    return not fields or (fields[_STATE_FIELD] == b"Z" and int(fields[_THREADS_FIELD]) <= 1)
 
 
 # --- in the child --------------------------------------------------------------------------
