@@ -1,13 +1,19 @@
-"""Which component needs a restart after an upgrade."""
+"""Which component needs a restart after an upgrade, and the check of the configuration."""
 
 from __future__ import annotations
+
+import asyncio
+import dataclasses
+from pathlib import Path
+from typing import NoReturn
 
 import pytest
 from msgspec.structs import replace
 
 from supvisors import __version__
-from supvisors.agent.supervisord.maintenance import versions
-from supvisors.agent.supervisord.tap_frames import HelloFrame
+from supvisors.agent.supervisord.maintenance import HostMaintenance, versions
+from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
+from tests.support.disks import hanging
 
 HELLO = HelloFrame(3, "boot", 1, "alpha", "", {}, {})
 NOW = __version__
@@ -29,3 +35,30 @@ def test_version_check_names_the_component_that_needs_a_restart(
 ) -> None:
     hello = replace(HELLO, plugin=plugin, supervisor="4.3.0")
     assert versions(hello, package, supervisor_package)["restart"] == restart
+
+
+def check(conf: Path, directory: Path, timeout_s: float = 60) -> DoneFrame:
+    """Check the configuration of a supervisord that was started in `directory`."""
+
+    def unused(*_: object) -> NoReturn:
+        raise AssertionError
+
+    classic = dataclasses.replace(HELLO.classic, directory=str(directory))
+    hello = replace(HELLO, conf=str(conf), classic=classic)
+    work = HostMaintenance(hello, unused).perform("check", unused)
+    return asyncio.run(asyncio.wait_for(work, timeout_s))
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root", "fuse")
+def test_check_does_not_block_the_agent_if_the_start_directory_hangs(tmp_path: Path) -> None:
+    with hanging(tmp_path), pytest.raises(TimeoutError):
+        check(Path("/missing.conf"), tmp_path, timeout_s=0.5)
+
+
+@pytest.mark.slow
+def test_check_runs_in_the_start_directory_unless_it_has_been_removed(tmp_path: Path) -> None:
+    conf = tmp_path / "supervisord.conf"
+    conf.write_text("[supervisord]\nloglevel = mistyped\n")
+    assert "mistyped" in check(Path(conf.name), tmp_path).result
+    assert "mistyped" in check(conf, tmp_path / "removed").result

@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import importlib.util
 import json
-import os
 import re
 import sys
 from collections.abc import Awaitable, Callable
@@ -26,6 +25,7 @@ from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
 from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
+from supvisors.daemon.late_exec import late_exec
 from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
 from supvisors.rules.ignored_options import ignored_options
 from supvisors.rules.section_checks import check_errors, longest_within_s
@@ -192,7 +192,7 @@ async def _check(conf: str, directory: str) -> DoneFrame:
     hint = f"run 'supvisors check {conf}' on that host"
     try:
         command = (sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
-        out, errors = await _run(*command, cwd=directory if os.path.isdir(directory) else None)
+        out, errors = await _run(*late_exec(command, directory))
     except TimeoutError:
         return _failed(
             f"the configuration check timed out after {_CHECK_TIMEOUT_S} s. Hint: {hint}"
@@ -215,10 +215,10 @@ def _finding(reported: dict[str, Any]) -> FindingBody:
     return FindingBody(severity=reported["severity"], text=str(problem))
 
 
-async def _run(*command: str, cwd: str | None = None) -> tuple[bytes, bytes]:
+async def _run(*command: str) -> tuple[bytes, bytes]:
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
-        *command, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe, cwd=cwd
+        *command, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe
     )
     try:
         return await asyncio.wait_for(process.communicate(), _CHECK_TIMEOUT_S)
