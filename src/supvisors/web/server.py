@@ -127,6 +127,7 @@ class HttpServer:
             self._feed.run(),
             self._hooks.run(),
             self._statistics.run(),
+            self._certificate.watch(TICK_S),
             self._tick(supervisord_pid),
             self._wait_for_stop(),
         )
@@ -223,7 +224,6 @@ class HttpServer:
                 return
             self._feed.tick()
             self._hooks.observe(self._feed.summary)
-            self._certificate.refresh()
             warnings = self._retry.warnings or self._certificate.warnings
             self._agent.warn((*warnings, *self._hooks.warnings()))
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import json
+import signal
 import time
 from email.utils import formatdate
+from pathlib import Path
 from urllib.parse import parse_qsl
 from xml.dom.minidom import parseString
 
@@ -137,3 +140,31 @@ def test_failed_hook_does_not_report_secrets_echoed_by_the_receiver(echo: str) -
     settings = hook("http://a:p%40ss@b/chat/path-secret?key=q", headers="X-Key: Token a/b")
     failure = describe_rejection(settings, 401, "", "", f"chat rejects {echo}.")
     assert failure.reason == "HTTP status 401: chat rejects ***."
+
+
+def failure_of(command: str, timeout_s: int = 100) -> str:
+    options = {"command": command, "timeout": str(timeout_s)}
+    settings = parse_hook("supvisors_hook:h", options, {}, lambda _: ("", None))
+    failure = asyncio.run(deliver(settings, b"", MESSAGE, 0))
+    return failure.reason if failure else ""
+
+
+@pytest.mark.slow
+def test_a_command_whose_file_cannot_be_opened_yet_times_out(tmp_path: Path) -> None:
+    script = tmp_path / "notify"
+    script.write_text("#!/bin/sh\n")
+    script.chmod(0o755)
+    with script.open() as held:
+        fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)  # SIGIO would kill this process
+        fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        began_s = time.monotonic()
+        assert "timed out" in failure_of(str(script), timeout_s=1)
+        assert time.monotonic() - began_s < 30, "the kernel ends a lease after 45 s"
+
+
+def test_a_command_that_has_been_removed_is_reported() -> None:
+    assert "cannot start the command" in failure_of("/missing/notify")
+
+
+def test_a_command_gets_the_default_action_for_sigpipe() -> None:
+    assert failure_of("sh -c 'kill -PIPE $$'") == "exit status -13"

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.client.commands import Commands
+from tests.support.disks import swallowing
 from tests.support.live.harness import wait_for
 from tests.support.web.connections import is_closed
 from tests.support.web.harness import Caller, Host, make_certificate
@@ -40,3 +41,17 @@ def test_https_uses_a_renewed_certificate_without_a_restart(fresh: Host) -> None
         wait_for(lambda: not warnings())
         wait_for(lambda: is_closed(silent))
     assert fresh.pid() == pid
+
+
+@pytest.mark.needs("openssl", "root", "fuse")
+def test_requests_are_served_while_the_disk_of_the_certificate_hangs(fresh: Host) -> None:
+    directory = fresh.supervisord.directory / "tls"
+    directory.mkdir()
+    caller = replace(fresh.alice, tls=make_certificate(directory, "server"))
+    fresh.write(options=OPTIONS.replace("%(here)s", str(directory)))
+    fresh.supervisord.start()
+    caller.wait_ready()
+
+    with swallowing(directory) as has_swallowed:
+        wait_for(has_swallowed, "the server looks for a new certificate")
+        assert caller.status_of("me") == 200

@@ -22,6 +22,7 @@ import msgspec
 from supvisors import __version__
 from supvisors.api.control_socket import as_json
 from supvisors.config.hooks import HookSettings
+from supvisors.daemon.late_exec import late_exec
 from supvisors.text.plain_text import printable
 from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
@@ -49,7 +50,7 @@ async def deliver(
     signed = {"Signature": f"sha256={hmac.digest(secret, body, 'sha256').hex()}"} if secret else {}
     if hook.command:
         facts = {f"SUPVISORS_{name.upper()}": value for name, value in (variables | signed).items()}
-        reason = await _run(hook.command, body, facts, hook.timeout_s)
+        reason = await _run(late_exec(hook.command), body, facts, hook.timeout_s)
         return DeliveryFailure(reason) if reason else None
     headers = {
         f"Supvisors-{name}": value for name, value in {"Id": notification.id, **signed}.items()

@@ -6,12 +6,14 @@ active.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import ssl
 
 from supvisors.config import ConfigError
 from supvisors.config.http import HttpSettings
 from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import in_thread
 from supvisors.domain.notice import Notice
 from supvisors.web.privileges import Privileges
 from supvisors.web.startup import ConfSection, load_tls, read_tls
@@ -42,31 +44,41 @@ class Certificate:
         """Read the files; raise `ConfigError` if they are invalid."""
         self.context = load_tls(self._section, self._settings, self._read(b""))
 
-    def refresh(self) -> None:
-        """Read the files if they have changed."""
-        stamps = self._read_stamps(b"") if self.context is not None else []
+    async def watch(self, period_s: float) -> None:
+        """Read the files whenever they have changed. If their disk hangs, only this task waits."""
+        while True:
+            await asyncio.sleep(period_s)
+            if self.context is None:
+                continue
+
+            match await in_thread(self._load_if_changed):
+                case True:
+                    self.warnings = ()
+                    file = self._settings.certificate
+                    self._log.write("info", "TLS certificate loaded", [("file", file)])
+                case ConfigError() as error:
+                    self._warn(error)
+                case RuntimeError():  # the host has reached its limit on tasks
+                    continue
+                case Exception() as error:
+                    raise error
+
+    def _load_if_changed(self) -> bool:
+        stamps = self._read_stamps(b"")
         if stamps == self._stamps:
-            return
+            return False
         self._stamps = stamps
-        try:
-            self.load()
-            self.warnings = ()
-        except ConfigError as error:
-            effect = (
-                "the HTTP server cannot load the new TLS certificate and still uses the old "
-                "certificate"
-                ""
-            )
-            self.warnings = tuple(each.notice("tls_not_loaded", effect) for each in error.problems)
-            self._log.write(
-                "warn",
-                "cannot load the new TLS certificate; keeping the old one",
-                [("reason", error)],
-            )
-        else:
-            self._log.write(
-                "info", "TLS certificate loaded", [("file", self._settings.certificate)]
-            )
+        self.load()
+        return True
+
+    def _warn(self, error: ConfigError) -> None:
+        effect = (
+            "the HTTP server cannot load the new TLS certificate and still uses the old certificate"
+        )
+        self.warnings = tuple(each.notice("tls_not_loaded", effect) for each in error.problems)
+        self._log.write(
+            "warn", "cannot load the new TLS certificate; keeping the old one", [("reason", error)]
+        )
 
 
 def _stamp(path: str) -> tuple[int, int] | None:
