@@ -29,6 +29,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[1]
 SOURCES = ROOT / "packaging" / "debian"
 NEEDRESTART_CONF = "etc/needrestart/conf.d/supvisors.conf"
+UNIT_DROP_IN = "usr/lib/systemd/system/supervisor.service.d/supvisors.conf"
 BUILD = ROOT / "build" / "deb"
 #: The files of the package. The paths below are relative to it.
 TREE = BUILD / "tree"
@@ -147,6 +148,7 @@ def connect_to_system() -> None:
         _write(f"usr/bin/{name}", (SOURCES / name).read_bytes())
     _write(PREFIX / "plugin_sections.py", (SOURCES / "plugin_sections.py").read_bytes())
     _write(NEEDRESTART_CONF, (SOURCES / "needrestart.conf").read_bytes())
+    _write(UNIT_DROP_IN, (SOURCES / "supervisor-unit.conf").read_bytes())
 
 
 def _licences() -> Iterator[str]:

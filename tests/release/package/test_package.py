@@ -95,6 +95,10 @@ def configuration(host: Host) -> str:
     return host.run(f"find {paths} -printf '%p %m %u\n' -exec cat {{}} ';'")
 
 
+def oom_policy(host: Host) -> str:
+    return host.run("systemctl show supervisor --property OOMPolicy --value")
+
+
 def locate(host: Host, python: str, *modules: str) -> dict[str, str]:
     return dict(json.loads(host.run(f"{python} - {' '.join(modules)}", stdin=LOCATE.encode())))
 
@@ -104,6 +108,13 @@ def test_installing_restarts_nothing_and_changes_no_configuration(host: Host) ->
     host.run("apt install -y ./current.deb")
     assert (pids(host), configuration(host)) == before
     assert host.run("dpkg --verify supervisor | grep -v /usr/share/ || true") == ""
+
+
+def test_the_running_supervisord_is_not_stopped_for_a_program_that_is_out_of_memory(
+    host: Host,
+) -> None:
+    # The test hosts may lack the memory controller, without which systemd notices no such kill.
+    assert oom_policy(host) == "continue"
 
 
 def test_needrestart_only_lists_a_supervisord_with_an_outdated_library(host: Host) -> None:
@@ -246,6 +257,7 @@ def test_removal_keeps_the_programs_and_reinstalling_restores_supvisors(host: Ho
     assert GENERATED in output
     assert MAIN in output
     assert pids(host) == before[0]
+    assert oom_policy(host) == "stop"
     assert "supvisors" not in host.run("ps -eww -o args; supervisorctl status")
 
     assert GENERATED in host.run("apt install -y ./next.deb")
