@@ -42,3 +42,4 @@ body:
       description: >-
         Attach the sections of the affected programs, the output of `supvisors history --verbose`,
         and the agent's log from `supvisors tail supvisors --bytes 65536`.
+        That log contains the output of check commands, so read it for secrets first.
