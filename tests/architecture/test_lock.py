@@ -50,6 +50,12 @@ def test_every_dependency_is_pinned_within_its_bounds() -> None:
         assert requirement.specifier.contains(version), f"{requirement}, not {version}: {HINT}"
 
 
+def test_dependency_bounds_exclude_releases_with_advisories() -> None:
+    last_excluded = {"lxml": "6.1.99", "starlette": "1.10.99"}
+    bounds = {each.name: each.specifier for each in needed()}
+    assert [name for name, old in last_excluded.items() if bounds[name].contains(old)] == []
+
+
 def test_every_pin_has_a_hash() -> None:
     assert [name for name, entry in entries().items() if "--hash=sha256:" not in entry] == []
 
