@@ -253,7 +253,10 @@ _APPLICATIONS = Parameter(
 )
 _PAUSE_REASON = Parameter("reason", str, "A text that the status shows during the pause.", "")
 _CONFIRM_OFF = Parameter(
-    "confirm_off", str, "A host that is switched off, so that its programs may fail over.", ""
+    "confirm_off",
+    str,
+    "A host that is switched off, so that its programs may fail over. This needs the role `admin`.",
+    "",
 )
 _DEPLOYMENT = Parameter("number", int, "The number of a deployment, or 0 for the latest.", 0)
 _TEXT = Parameter(

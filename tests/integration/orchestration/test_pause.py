@@ -116,9 +116,14 @@ def test_resume_starts_no_second_copy_until_the_silent_host_is_confirmed_to_be_o
     assert hint in warnings(scenario, "alpha")
 
     scenario.hosts.kill_host("gamma")
-    alpha.resume("shop", "gamma")
+    conf = scenario.hosts.by_name["alpha"].conf
+    assert run("resume", "shop", "--confirm-off", "gamma", "-c", conf).returncode == 0
     assert scenario.wait_running(DB) == "beta"
     assert scenario.recorded("duplicate", DB) == []
+
+    # The first `resume` has already ended the pause, so this one has only added the confirmation.
+    history = run("history", "-c", scenario.hosts.by_name["beta"].conf).stdout
+    assert_mentions(" ".join(history.split()), user_name(), "confirmed that gamma is off")
 
 
 def test_drain_and_stop_fail_while_a_lost_host_may_run_a_paused_program(scenario: Scenario) -> None:

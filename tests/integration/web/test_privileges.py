@@ -147,6 +147,15 @@ def test_arguments_need_the_role_admin_unless_the_rule_allows_them(fresh: Host) 
     assert fresh.alice.post("processes/radio/restart", {"args": "98"}).status == 200
 
 
+def test_confirming_that_a_host_is_off_needs_the_role_admin(fresh: Host) -> None:
+    fresh.write()
+    fresh.start()
+    body = {"confirm_off": "alpha"}
+    assert fresh.alice.post("resume", {}).status == 200
+    fresh.alice.post("resume", body).assert_error(403, "admin")
+    fresh.caller("ada", Role.ADMIN).post("resume", body).assert_error(409, "alpha still responds")
+
+
 def test_role_operate_can_signal_a_program_but_not_the_http_server(fresh: Host) -> None:
     fresh.write()
     fresh.start()

@@ -7,6 +7,7 @@ from typing import Final
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.agent.handlers.new_groups import check_rules_known
+from supvisors.api.roles import Role
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request
 from supvisors.domain.notice import APPLICATION_PAUSED
@@ -37,6 +38,13 @@ def resume(context: CommandContext, applications: str, confirm_off: str) -> Defe
     """End the pause of applications."""
     if confirm_off:
         lookup.check_address(context.addresses, confirm_off)
+        # If the host is in fact still on, a self-fenced program runs twice.
+        if context.role is not Role.ADMIN:
+            raise CommandRejectedError(
+                "FORBIDDEN",
+                f"nothing was resumed, because confirming that {confirm_off} is off requires the "
+                "role admin. Hint: use a token with that role",
+            )
     return _send(context, Request("resume", _names(context, applications), address=confirm_off))
 
 

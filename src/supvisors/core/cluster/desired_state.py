@@ -321,7 +321,7 @@ class DesiredStates:
         self.compare_with_table(key)
 
         is_new = (after.is_stopped, after.is_disabled) != (before.is_stopped, before.is_disabled)
-        is_new |= after.is_paused != before.is_paused
+        is_new |= after.is_paused != before.is_paused or confirms_off(before, after)
         if is_new or overridden(before, after) is not None:
             self._news.append((before, after))
 
@@ -329,7 +329,8 @@ class DesiredStates:
         """Return and clear the changes of desired state that operators see in the history.
 
         Each is an (old, new) pair of records. Either the stopped, disabled or paused flag has
-        changed, or a command arrived after a later command had already overridden it.
+        changed, a host was confirmed to be off, or a command arrived after a later command had
+        already overridden it.
         """
         news = self._news
         self._news = []
@@ -452,6 +453,14 @@ def overridden(before: DesiredState, after: DesiredState) -> Cause | None:
     loser = min(after.start, after.stop)
     known = before.start, before.stop
     return loser if winner in known and loser not in known else None
+
+
+def confirms_off(before: DesiredState, after: DesiredState) -> bool:
+    """Return whether a merge added a `resume` that confirms that a host is off.
+
+    The pause has usually ended before, with the `resume` that asked for this confirmation.
+    """
+    return bool(after.resume.address) and after.resume != before.resume
 
 
 def _includes(stored: object, record: DesiredState) -> bool:

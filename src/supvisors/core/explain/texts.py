@@ -389,6 +389,8 @@ def describe(cause: Cause, name: str = "", started_on: str = "") -> str:
     if _is_event(cause):
         text = _EVENTS[cause.kind][0].format(subject=cause.subject, address=cause.address)
         return f"restarted after {text}" if started_on and cause.kind in _MOVES else text
+    if cause.kind is CauseKind.RESUME and cause.address:
+        return f"{operator} resumed {cause.subject} and confirmed that {cause.address} is off"
     target = cause.subject or cause.address
     if cause.address not in ("", target):
         target += f" {'to' if cause.kind is CauseKind.MOVE else 'on'} {cause.address}"

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.desired_state import DesiredStates, overridden
+from supvisors.core.cluster.desired_state import DesiredStates, confirms_off, overridden
 from supvisors.core.explain.texts import describe, log_facts
 from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.protocol.messages import Call, CallResult, Location
@@ -195,7 +195,7 @@ class DesiredExchange:
         if after.is_disabled != before.is_disabled:
             cause = max(after.enable, after.disable)
             state = "disabled" if after.is_disabled else "enabled"
-        elif after.is_paused != before.is_paused:
+        elif after.is_paused != before.is_paused or confirms_off(before, after):
             cause = max(after.pause, after.resume)
             state = "paused" if after.is_paused else "resumed"
         else:
