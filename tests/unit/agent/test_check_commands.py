@@ -212,6 +212,7 @@ def test_a_child_that_is_stopped_before_exec_holds_nothing_and_delays_no_other_c
                 attempt(commands, ["true"], directory=public, uid=NOBODY.pw_uid)
             )
             child = await asyncio.to_thread(wait_for, child_of_nobody)
+            assert child is not None
             child.suspend()
         await asyncio.to_thread(wait_for, lambda: child.status() == "stopped")
 

@@ -157,7 +157,9 @@ class CommandProbe:
         with theirs:
             # In its own session, it survives a kill of the agent's group, and ends the commands.
             command = (sys.executable, "-ISB", launcher.__file__)
-            self._launcher = subprocess.Popen(command, stdin=theirs, start_new_session=True)
+            self._launcher = subprocess.Popen(
+                command, stdin=theirs.fileno(), start_new_session=True
+            )
         return self._connection
 
 
