@@ -105,7 +105,8 @@ def test_a_lost_host_is_one_incident_however_many_programs_it_ran() -> None:
 
     degraded = ", ".join(["shop", *TOOLS[1:20]])
     assert [each.text for each in hosts.sent] == [
-        f"{SILENT}. Down as a result: tool00. Degraded as a result: {degraded} and 10 more",
+        f"c is SILENT. Down as a result: tool00. Degraded as a result: {degraded} and 10 more. "
+        "Hint: check its network",
         "c is back after 20 s",
     ]
 

@@ -14,14 +14,13 @@ from supvisors.cli.remote.names import namespec_of
 from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
 
 if TYPE_CHECKING:
-    pass
-from supvisors.api.results import (
-    ClusterProblemBody,
-    IntentBody,
-    PlanBody,
-    StatusBody,
-    WarningBody,
-)
+    from supvisors.api.results import (
+        ClusterProblemBody,
+        IntentBody,
+        PlanBody,
+        StatusBody,
+        WarningBody,
+    )
 
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})

@@ -16,6 +16,7 @@ from supvisors.domain.notice import (
     REPORTED_BY,
     Notice,
     by_id,
+    without_hint,
 )
 from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.wire.sync.cluster import Cluster
@@ -158,7 +159,8 @@ def warning_conditions(summary: ClusterSummary, cluster: Cluster) -> dict[str, C
 
         if about.is_host and PROBLEM_OF_PHASE.get(warning["code"]) == "unavailable":
             affected = _affected_text(about.addresses[0], summary, cluster)
-            condition = condition._replace(text=text + affected)
+            title = without_hint(text)
+            condition = condition._replace(text=title + affected + text.removeprefix(title))
         elif about.process and problem is not None:
             host = _host_behind(problem, summary, cluster)
             condition = condition._replace(caused_by=frozenset({host}))
