@@ -319,9 +319,6 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         key=lambda each: (each.has_moved, -_RANK[each.impact], bool(each.blocked_by)),
     )
 
-    # A process that has moved degrades its application until it is ready on the new host.
-    suffering = [each for each in affected if not each.has_moved or each.impact in _FAILED]
-
     offered = [*dict.fromkeys(each for found in affected for each in found.actions)][:ACTIONS_MAX]
     offered += dict.fromkeys(
         each for found in group if not found.namespec for each in found.actions
@@ -344,7 +341,7 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         _warnings(group),
         first.warning.code if first.warning else first.cause.value,
         first.warning.hint if first.warning else "",
-        tuple(sorted({each.namespec.partition(":")[0] for each in suffering})),
+        tuple(sorted({e.namespec.partition(":")[0] for e in affected if not e.has_moved})),
     )
 
 

@@ -14,6 +14,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, Generic, TypeVar
 
 from starlette.requests import HTTPConnection
@@ -21,6 +22,7 @@ from starlette.requests import HTTPConnection
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
 from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import in_thread
 from supvisors.storage.tokens import TokenRecord, digest_of
 from supvisors.web import limits
 from supvisors.web.http.origins import is_loopback
@@ -114,6 +116,8 @@ class AccessControl:
         self._sessions = ExpiringDict[tuple[str, Role]](limits.SESSION_IDLE_S, ENTRIES_MAX, clock)
         self._failure_times_s = ExpiringDict[list[float]](60, ENTRIES_MAX, clock)
         self._anonymous_count = 0
+        self._one_reading = asyncio.Lock()
+        self._reading: asyncio.Future[TokenRecord | Exception | None] | None = None
         self.rejections: Counter[str] = Counter()
 
     async def identify(self, request: HTTPConnection, secret: str | None) -> HttpCaller:
@@ -128,14 +132,14 @@ class AccessControl:
             is_direct = not any(name in request.headers for name in _PROXY_HEADERS)
             if self._settings.anonymous and is_direct and is_loopback(address):
                 return HttpCaller("anonymous", Role.WATCH, address)
-        elif (owner := self._use(secret)) is not None:
+        elif (owner := await self._use(secret)) is not None:
             return HttpCaller(*owner, address, secret)
         await asyncio.sleep(due_s - time.monotonic())
         raise self._reject(address, NO_TOKEN)
 
-    def confirm(self, caller: HttpCaller) -> None:
+    async def confirm(self, caller: HttpCaller) -> None:
         """Raise `HttpError` if the caller's token or session is no longer valid."""
-        if caller.secret and self._use(caller.secret) != (caller.name, caller.role):
+        if caller.secret and await self._use(caller.secret) != (caller.name, caller.role):
             raise HttpError("UNAUTHORIZED", NO_TOKEN)
 
     @contextlib.contextmanager
@@ -177,13 +181,33 @@ class AccessControl:
         """Invalidate the caller's session, if it has one."""
         self._sessions.pop(digest_of(caller.secret))
 
-    def _use(self, secret: str) -> tuple[str, Role] | None:
+    async def _use(self, secret: str) -> tuple[str, Role] | None:
         digest = digest_of(secret)
         if (owner := self._sessions.get(digest)) is not None:
             self._sessions.put(digest, owner)
             return owner
-        record = self._verify_token(secret.encode(errors="replace")) if self._verify_token else None
+        record = await self._read_token(secret.encode(errors="replace"))
         return (record.name, record.role) if record is not None else None
+
+    async def _read_token(self, secret: bytes) -> TokenRecord | None:
+        """Verify a token in a thread, so that a `state_dir` that hangs delays only its callers."""
+        if self._verify_token is None:
+            return None
+        verify = partial(self._verify_token, secret)
+
+        # One at a time, which keeps the commands of a WebSocket in order.
+        async with self._one_reading:
+            # The client of the last reading may have given up, but its thread still waits.
+            if self._reading is not None and not self._reading.done():
+                await asyncio.wait([self._reading])
+            self._reading = in_thread(verify)
+            result = await asyncio.shield(self._reading)
+
+        if isinstance(result, RuntimeError):  # the host has reached its limit on tasks
+            return verify()
+        if isinstance(result, Exception):
+            raise result
+        return result
 
     def _address_of(self, request: HTTPConnection) -> str:
         forwarded = request.headers.getlist("x-forwarded-for")

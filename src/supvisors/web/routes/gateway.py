@@ -49,7 +49,7 @@ class CommandGateway:
         self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any], key: str = ""
     ) -> OutcomeBody:
         """Run an action and return its outcome, which lacks `done` if it is still in progress."""
-        self._access.confirm(caller)  # the token may have expired while the body was read
+        await self._access.confirm(caller)  # the token may have expired while the body was read
         own_key = digest_of(f"{caller.name} {key}")
         content = digest_of(repr((spec.name, values)))
         first_content, task = self._by_key.get(own_key) or (content, None)

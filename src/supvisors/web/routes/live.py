@@ -113,13 +113,13 @@ class _Connection:
     async def _check(self) -> None:
         while True:
             await asyncio.sleep(CHECK_PERIOD_S)
-            self._parts.access.confirm(self._caller)
+            await self._parts.access.confirm(self._caller)
 
     async def _read_requests(self) -> None:
         while True:
             text = await _receive(self._socket)
             number = None
-            self._parts.access.confirm(self._caller)
+            await self._parts.access.confirm(self._caller)
             try:
                 request = bodies.parse_object(text)
                 number = _id_of(request)

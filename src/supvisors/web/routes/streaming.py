@@ -142,7 +142,7 @@ class StreamSender:
             await asyncio.sleep(CHECK_PERIOD_S)
             stream.check_lag()
             try:
-                self._access.confirm(stream.caller)
+                await self._access.confirm(stream.caller)
             except HttpError as problem:
                 raise StreamClosedError("token", detail=problem.detail) from None
 
