@@ -34,6 +34,20 @@ def test_good_update_succeeds_on_a_nearly_full_host(failover: str) -> None:
     assert outcome.error == ""
 
 
+@pytest.mark.parametrize(
+    ("condition", "command", "cause"),
+    [
+        ("standbys-break-web", "move", "shop:web runs on alpha instead of beta, because beta fail"),
+        ("host-overbooked", "good-update", "Hint: lower an expected_loading on alpha"),
+    ],
+)
+def test_error_names_one_cause_and_its_fix(condition: str, command: str, cause: str) -> None:
+    ((_, outcome),) = run_cells([Cell("together", condition, command)])
+
+    assert cause in outcome.error
+    assert outcome.error.count("Hint:") == 1
+
+
 @pytest.mark.parametrize("index", range(len(EXCUSES)), ids=[each.cells[0] for each in EXCUSES])
 def test_exception_is_still_needed(index: int) -> None:
     excuse = EXCUSES[index]

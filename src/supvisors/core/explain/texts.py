@@ -794,6 +794,8 @@ def would_stay_down(cluster: Cluster, outcome: SlotOutcome, host: str) -> str:
     else:
         because = explain(cluster, outcome)
         fix = f"run 'supvisors why {name}', and remove that obstacle"
+        if obstacle(cluster, outcome.slot, host, ()) is Obstacle.OVERLOADED:
+            fix = f"lower an expected_loading on {host} in an update of its own"
 
     return (
         f"{name} would not start again after its stop on {host}, because {because}. Hint: {fix}, "

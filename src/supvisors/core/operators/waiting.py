@@ -208,6 +208,13 @@ class WaitingRequests:
         found = [(each, text) for each in outcomes if (text := self._problem(wait, each))]
         failed = {each.slot.namespec for each, _ in found if each.status.state is State.FAILED}
 
+        # After a failed move, the rest of a colocated application has only followed its programs
+        # that did not start on the named host.
+        target = wait.request.address if wait.request.action in _MOVES else ""
+        causes = [(each, text) for each, text in found if target in texts.failed_hosts_of(each)]
+        if causes and all(each.slot.home for each, _ in found):
+            found = causes
+
         problems = []
         if wait.request.action == "drain":
             slots = [outcome.slot for outcome in outcomes]
