@@ -785,7 +785,7 @@ class RereadBody(TypedDict):
     `defects` names the replaced and added processes whose new definition would probably fail to
     start, each with the reason: `executable`, `directory`, `user`, `log` or `timeout`.
     `autostarts` are those of `new` that have `autostart`, and `dropped` the processes that the
-    files no longer define.
+    files no longer define. `one_shots` are all in the files whose options suggest that they exit.
     """
 
     added: list[str]
@@ -796,6 +796,7 @@ class RereadBody(TypedDict):
     new: list[str]
     autostarts: list[str]
     dropped: list[str]
+    one_shots: list[str]
     rechecks: list[str]
     failing: list[str]
     rules: str

@@ -455,7 +455,9 @@ class SelfReport:
         if not self._directors.is_member:
             notices += self._orchestrator.slots.unknown_label_warnings()
             notices += self._orchestrator.views.self_fence_warnings()
-            notices += self._orchestrator.control_loop.requirements.unknown_entry_warnings()
+            requirements = self._orchestrator.control_loop.requirements
+            notices += requirements.unknown_entry_warnings()
+            notices += requirements.wait_exit_warnings()
         return tuple(notices)
 
     def lease(self) -> LeaseState | None:

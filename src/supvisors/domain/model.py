@@ -558,6 +558,7 @@ class ProcessRule:
         schedule: the cron expression of a scheduled job, which applies in `timezone`, or ''.
         overrides_autostart: under `failover`, it has an explicit `start_sequence` or
             `required`, or another program requires it.
+        lacks_wait_exit: another program requires it, and `wait_exit` is not written.
         start_mode: what `for_sections` has applied, if that has removed its start sequence.
         move_after: that of its application.
     """
@@ -586,6 +587,7 @@ class ProcessRule:
     schedule: str = ""
     timezone: str = "UTC"
     overrides_autostart: bool = False
+    lacks_wait_exit: bool = False
     start_mode: StartMode = StartMode.AUTOMATIC
     move_after: int | None = 0
 
@@ -636,6 +638,13 @@ class ProcessRule:
         """Return whether a program of this kind may complete, in spite of `keeps_running`."""
         is_checked = self.readiness is not None or self.liveness is not None
         return kind is ProgramKind.ONE_SHOT and self.has_failover and not is_checked
+
+    def needs_wait_exit(self, kind: ProgramKind) -> bool:
+        """Return whether it is unclear if its dependents should wait for its start or its end.
+
+        A migration and a server with `autorestart = false` have the same Supervisor options.
+        """
+        return self.lacks_wait_exit and self.is_one_shot(kind) and not self.schedule
 
     @property
     def is_restarted(self) -> bool:

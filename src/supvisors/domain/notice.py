@@ -109,6 +109,18 @@ def as_hint(sentence: str) -> str:
     return sentence[:1].lower() + sentence[1:]
 
 
+def wait_exit_missing(namespec: str) -> Notice:
+    """Return the warning about a program for which `ProcessRule.needs_wait_exit` is true."""
+    return Notice(
+        "wait_exit_missing",
+        f"{namespec} is a one-shot program without wait_exit, so the programs that require it "
+        "start while it still runs",
+        "give it 'wait_exit = true' if they must wait for its end, as for a migration, or "
+        "'wait_exit = false' if it is a server",
+        subject=f"process:{namespec}",
+    )
+
+
 def unwritable(path: str, error: OSError, until: str = "the agent keeps retrying") -> Notice:
     """Return the warning about a file that cannot be written. `until` says what happens next."""
     hint = f"free some disk space, or make the file writable; {until}"

@@ -156,7 +156,12 @@ class ClusterRules:
             has_dependents = f":{name}" in managed.entries or namespec in managed.entries
             if has_dependents or namespec in self._entries:
                 is_required = rule.required or rule.infers_required
-                rule = dataclasses.replace(rule, required=is_required, overrides_autostart=True)
+                rule = dataclasses.replace(
+                    rule,
+                    required=is_required,
+                    overrides_autostart=True,
+                    lacks_wait_exit="wait_exit" not in written,
+                )
             if managed.entries and not has_dependents:
                 rule = dataclasses.replace(rule, has_no_dependents=True)
         if managed.rule.distribution is not Distribution.ALL_INSTANCES and rule.is_by_index:

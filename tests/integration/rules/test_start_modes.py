@@ -150,6 +150,30 @@ def test_autostart_false_starts_only_by_command(tmp_path: Path) -> None:
         wait_for(lambda: len(starts(tmp_path, "long")) == 2)
 
 
+def test_a_required_one_shot_program_must_state_wait_exit(tmp_path: Path) -> None:
+    def shop(migrate: str, web: str = "", tool: str = "") -> str:
+        return (
+            group("shop", "migrate, web")
+            + program("migrate", f"startsecs = 0\n{migrate}", "exit 0")
+            + program("web", f"startsecs = 0\nrequires = :migrate\n{web}")
+            + program("tool", f"startsecs = 0\n{tool}")
+        )
+
+    with managed(tmp_path, "<root/>", OPTIONS, shop("")) as hosts:
+        hosts.start()
+        wait_warning(hosts, "wait_exit_missing", "shop:migrate", "wait_exit = true")
+        assert_mentions(command(hosts, "check", status=1), "[program:migrate]", "wait_exit = true")
+
+        write(hosts, shop("", tool="priority = 5"))
+        update(hosts)
+        write(hosts, shop("", web="priority = 5", tool="priority = 5"))
+        assert_mentions(update(hosts, 1), "shop:migrate", "wait_exit = true")
+
+        write(hosts, shop("wait_exit = false", tool="priority = 5"))
+        update(hosts)
+        wait_for(lambda: not hosts.warnings_with("alpha", "wait_exit_missing"))
+
+
 def test_an_ignored_option_blocks_an_update_but_no_service(tmp_path: Path) -> None:
     def shop(options: str, group_options: str = "") -> str:
         own = group("shop", "web, redis", f"failover = together\n{group_options}")

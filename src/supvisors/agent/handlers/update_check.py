@@ -12,7 +12,8 @@ from supvisors.core.explain.predicted_update import PlannedUpdate
 from supvisors.core.explain.standbys import DEFECT_TEXTS
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.domain.model import ProcessRule, application_of
-from supvisors.domain.runs import MISSING_FILES, Defect
+from supvisors.domain.notice import wait_exit_missing
+from supvisors.domain.runs import MISSING_FILES, Defect, ProgramKind
 
 #: A result has at most this many refusals.
 REFUSALS_MAX: Final = 10
@@ -54,6 +55,7 @@ class UpdateCheck:
         """Return the findings. This takes a snapshot, so it belongs in a `Computation`."""
         outcome = try_update(self._context.snapshot, self._planned_update())
         refusals = [*self._mixed_changes(), *outcome.problems, *self._disabled_programs()]
+        refusals += self._unclear_requirements()
 
         starts = {
             (each.namespec, each.address) for each in outcome.commands if each.action == "start"
@@ -105,6 +107,20 @@ class UpdateCheck:
                     f"on {min(left_out)}. Hint: include that host, or "
                     + _TWO_UPDATES.format(option="'instances'")
                 )
+
+    def _unclear_requirements(self) -> Iterator[str]:
+        """Yield a refusal for each required one-shot program that does not state `wait_exit`."""
+        bodies = self._bodies.values()
+        changed = {group for body in bodies for group in (*body["added"], *body["changed"])}
+        for namespec in sorted({name for body in bodies for name in body["one_shots"]}):
+            group, _, name = namespec.partition(":")
+
+            # An application that was booted like this must not block the release of another one.
+            is_old = self._context.rules.process(group, name).lacks_wait_exit
+            if is_old and group not in changed:
+                continue
+            if self._rule(namespec).needs_wait_exit(ProgramKind.ONE_SHOT):
+                yield str(wait_exit_missing(namespec))
 
     # --- programs that would not start again -----------------------------------------------
 

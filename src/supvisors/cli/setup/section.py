@@ -20,9 +20,11 @@ from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
 from supvisors.daemon.file_limit import hard_limit, too_many_addresses
 from supvisors.daemon.host_facts import host_facts
+from supvisors.domain.notice import wait_exit_missing
 from supvisors.domain.sections import NO_SECTIONS, GroupSections
 from supvisors.files.releases import stable_path
 from supvisors.plugin.config.config_hook import SECTION, user_problem
+from supvisors.plugin.config.program_kind import kind_of
 from supvisors.rules import (
     NO_XML,
     ClusterRules,
@@ -320,6 +322,7 @@ def check_rules_files(
         errors += (
             *_autostarted_without_permit(reading, rules),
             *health_check_errors(reading, rules),
+            *_unclear_requirements(reading, rules),
         )
         warnings += in_file_order((*mismatches, *found.warnings))
         warnings += (
@@ -328,6 +331,15 @@ def check_rules_files(
         )
         warnings += tuple(floating_ip_warnings(reading, stored or rules))
     return RulesFindings(None if errors else rules, errors, warnings)
+
+
+def _unclear_requirements(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
+    for namespec, config in reading.configs.items():
+        group, _, name = namespec.partition(":")
+        if rules.process(group, name).needs_wait_exit(kind_of(config)):
+            warning = wait_exit_missing(namespec)
+            hint = warning.hint[0].upper() + warning.hint[1:]
+            yield problem_at(reading, reading.sections[namespec], "", warning.title, hint)
 
 
 def _autostarted_without_permit(

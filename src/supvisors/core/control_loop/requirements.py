@@ -23,7 +23,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.domain.model import ProcessRule, ProcessState, application_of
-from supvisors.domain.notice import Notice
+from supvisors.domain.notice import Notice, wait_exit_missing
 from supvisors.domain.runs import HealthState, Phase
 
 
@@ -207,6 +207,12 @@ class RequirementTracker:
                     entry,
                     f"process:{name}",
                 )
+
+    def wait_exit_warnings(self) -> Iterator[Notice]:
+        """Yield a warning for each required one-shot program that does not state `wait_exit`."""
+        for process in filter(None, map(self._processes.find, self.index.dependents)):
+            if any(process.rule.needs_wait_exit(info.kind) for info in process.infos.values()):
+                yield wait_exit_missing(process.namespec)
 
     def _is_in_use(self, namespec: str, entry: str) -> bool:
         """Return whether any host has a program with an entry."""

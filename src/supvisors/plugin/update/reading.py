@@ -14,7 +14,9 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
+from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.config.definitions import DIGEST_LENGTH, digest_of, is_same
+from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.config.rule_sections import check_commands_of, check_sections_of, sections_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
@@ -145,6 +147,12 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
         "stops": namespecs(h for each in changes for h in set(each.alive) - set(each.restarted)),
         "new": [name for each in changes for name in each.added],
         "autostarts": [name for each in changes for name in each.autostarted],
+        "one_shots": [
+            f"{name}:{each.name}"
+            for name, group in reading.configs.items()
+            for each in group.process_configs
+            if kind_of(each) is ProgramKind.ONE_SHOT
+        ],
         "dropped": namespecs(hooks for each in changes for hooks in each.removed),
         "rechecks": namespecs(hooks for each in changes for hooks in each.rechecked),
         "failing": namespecs(hooks for hooks in members if _has_failed(hooks, runs)),
