@@ -74,6 +74,7 @@ nav:
   - How-to guides:
       - Set up:
           - Install, upgrade or remove: docs/install.md
+          - Go back to plain Supervisor: docs/going-back.md
           - Configure a host: docs/configuration.md
           - Migrate from classic Supvisors: docs/migrating.md
           - Run in containers: docs/containers.md

@@ -307,7 +307,7 @@ def stop_our_programs(main: Path, texts: Mapping[Path, str]) -> None:
         try:
             with contextlib.suppress(xmlrpc.client.Fault):  # it does not run
                 _call(main, sections, "stopProcess", name)
-                report(f"stopped {title} (program {name}). Your programs keep running.")
+                report(f"stopped {title} (program {name}).")
             with contextlib.suppress(xmlrpc.client.Fault):  # it does not exist
                 _call(main, sections, "removeProcessGroup", name)
         except Exception:  # noqa: BLE001 - the files are changed, so the removal must continue
@@ -317,6 +317,44 @@ def stop_our_programs(main: Path, texts: Mapping[Path, str]) -> None:
                 "yourself."
             )
             return
+
+
+def _failover_groups(sections: Mapping[str, Mapping[str, str]]) -> dict[str, list[str]]:
+    """Return the names of the program sections of each section with `failover`."""
+    groups = {}
+    for name, options in sections.items():
+        if "failover" not in options:
+            continue
+        members = [f"program:{each.strip()}" for each in options.get("programs", "").split(",")]
+        groups[name] = [each for each in members if each in sections] or [name]
+    return groups
+
+
+def consequences(sections: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
+    """Yield what becomes of the programs of one configuration without Supvisors."""
+    fenced = []
+    autostarted = []
+    for group, programs in _failover_groups(sections).items():
+        default = "auto" if "floating_address" in sections[group] else "0"
+        inherited = sections[group].get("self_fence", default)
+        if any(sections[each].get("self_fence", inherited) != "0" for each in programs):
+            fenced.append(f"[{group}]")
+        for each in programs:
+            if sections[each].get("autostart", "true").lower() not in ("false", "no", "off", "0"):
+                autostarted.append(f"[{each}]")
+
+    # XML rules can have self_fence too, so the exception is stated even without a name.
+    names = f", as in {', '.join(fenced)}," if fenced else ""
+    yield (
+        f"programs with self_fence or a floating_address{names} stop on this host within seconds, "
+        "unless they are paused. All others keep running."
+    )
+    if autostarted:
+        yield (
+            f"WARNING: at its next reload or start, supervisord starts {', '.join(autostarted)}, "
+            "even if another host runs them, and regardless of a schedule. Unless this host is to "
+            "run them, remove those sections or give them 'autostart = false'."
+        )
 
 
 def before_removal() -> int:
@@ -344,6 +382,9 @@ def before_removal() -> int:
     if files:
         report("installing the package again restores these sections.")
         report("from now on, only programs with autostart = true start with supervisord.")
+        for texts in configurations.values():
+            for text in consequences(_parse(texts)):
+                report(text)
     return 0
 
 

@@ -22,7 +22,7 @@ from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
 from tests.support.live.cluster import pause
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.netns import Net
-from tests.support.messages import phrase
+from tests.support.messages import assert_mentions, phrase
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
@@ -180,6 +180,22 @@ def join_gamma_without_link_to_beta(hosts: Hosts, meanwhile: Callable[[], object
         wait_for(is_only_beta_missing, every_s=0.2)
         meanwhile()
     return outcome.result()
+
+
+def test_leave_refuses_while_the_host_would_start_a_second_copy(hosts: Hosts) -> None:
+    hosts.run("alpha", "init", "--reload", "--yes")
+    line = hosts.by_name["alpha"].rpc().supvisors.invite(60)
+    hosts.run("beta", "cluster", "join", "-", "--reload", stdin=line)
+    database = hosts.by_name["beta"].directory / "conf.d/db.conf"
+    database.write_text("[program:db]\ncommand = sleep 1000\nfailover = together\n")
+
+    refusal = hosts.attempt("beta", "cluster", "leave")
+    assert refusal.returncode == 1
+    assert_mentions(refusal.stderr, "second copy of db", str(database), "--force")
+    assert len(hosts.status("alpha")["addresses"]) == 2
+
+    database.write_text(f"{database.read_text()}autostart = false\n")
+    hosts.run("beta", "cluster", "leave")
 
 
 def test_join_names_a_host_that_connects_later_than_the_inviting_one(hosts: Hosts) -> None:

@@ -171,3 +171,14 @@ def test_the_password_is_not_sent_to_a_socket_that_another_user_can_replace(tmp_
         SCRIPT["stop_our_programs"](main, SCRIPT["read_files"](main))
         with pytest.raises(BlockingIOError):
             listener.accept()
+
+
+def test_removal_names_the_programs_that_stop_and_those_that_would_start_twice() -> None:
+    shop = ROOT / "examples/shop.conf"
+    plain = "[program:tool]\ncommand = true\n[program:db]\nfailover = together\nautostart = no\n"
+    sections = SCRIPT["_parse"]({shop: shop.read_text() + plain})
+
+    stopped, started = SCRIPT["consequences"](sections)
+
+    assert "floating_address, as in [group:shop], stop" in stopped
+    assert "starts [program:redis], [program:web], [program:worker], even if" in started

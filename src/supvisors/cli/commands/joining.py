@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 import os
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import Final
@@ -394,6 +395,11 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
         )
     for change in changes:
         change.check_writable()
+
+    # The last host of a cluster has no other copy to collide with.
+    if target.names != [name] or name in target.settings.removed:
+        _refuse_second_copies(reading, changes, name, force=force)
+
     if name not in target.settings.removed and not _request_removal(
         reading, conf, name, force=force
     ):
@@ -420,6 +426,39 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
     if has_factory(restored, FACTORY):
         step = _restart_step(reading, restored)
     print(f"Next, if supervisord is running, {step}.")
+
+
+def _refuse_second_copies(
+    reading: ParsedConf, changes: Sequence[FileChange], name: str, *, force: bool
+) -> None:
+    """Raise `CommandError` if this host would start the cluster's programs after it has left.
+
+    With `force`, print the same as a warning.
+    """
+    factory = FACTORY.encode()
+    is_plain = any(
+        factory in (e.before or b"") and factory not in (e.after or b"") for e in changes
+    )
+
+    # Plain Supervisor follows `autostart`. A host that keeps Supvisors becomes a cluster of its
+    # own, which also starts the scheduled jobs and the programs that others require.
+    autostarted = {group for _, group in reading.autostarted}
+    groups = [each for each in reading.rule_sections if each in autostarted or not is_plain]
+    if not groups:
+        return
+
+    files = dict.fromkeys(reading.rule_sections[group][0].file for group in groups)
+    problem = (
+        f"after leaving, {name} would start a second copy of {', '.join(groups)} at its next "
+        "reload or boot"
+    )
+    fix = f"remove these groups and their programs from {', '.join(files)}"
+    if is_plain:
+        fix += ", or give all their programs 'autostart = false'"
+
+    if not force:
+        raise CommandError(f"{problem}, so nothing was changed", f"{fix}; --force leaves anyway")
+    print_notice(f"{problem}. Hint: {fix}")
 
 
 def _undo_join(reading: ParsedConf) -> list[FileChange]:

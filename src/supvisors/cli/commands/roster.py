@@ -205,11 +205,19 @@ def join(
 def leave(
     force: Annotated[
         bool,
-        typer.Option("--force", help="Continue even if the cluster refuses to remove this host."),
+        typer.Option(
+            "--force",
+            help="Continue even if the cluster refuses to remove this host, or if the host would "
+            "start a second copy of a program.",
+        ),
     ] = False,
     conf: ConfOption = None,
 ) -> None:
-    """Remove this host from its cluster, and undo the changes of 'supvisors cluster join'."""
+    """Remove this host from its cluster, and undo the changes of 'supvisors cluster join'.
+
+    The command refuses while this host's files have a group with failover that would then start
+    here by itself, beside the cluster's copy. Remove such groups from the files first.
+    """
     from supvisors.cli.commands.joining import leave_cluster
 
     leave_cluster(conf, force=force)
