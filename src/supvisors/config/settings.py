@@ -245,9 +245,12 @@ def default_quorum(address_count: int) -> int:
 def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
     count = len(values["core"] or values["directors"] or values["addresses"] or (None,))
     values["quorum_follows"] = values["quorum"] is None
+
+    # The host of `supvisors init` has no `address_list`, however many hosts have joined it.
+    is_count_known = bool(values["core"] or values["directors"] or values["addresses"])
     if values["quorum"] is None:
         values["quorum"] = default_quorum(count)
-    elif values["quorum"] > count:
+    elif is_count_known and values["quorum"] > count:
         voters = "directors" if values["directors"] else "hosts"
         voters = "hosts in core" if values["core"] else voters
         reader.add_error(
