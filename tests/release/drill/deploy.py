@@ -162,17 +162,25 @@ class Drill:
         role = "master" if is_master else "active"
 
         self._supvisors(f"move shop {active.name}")
+        previous = active.run(
+            f"sed -n '/program:web]/,/^$/ s/.*DEFINITION=\"\\(\\w*\\)\".*/\\1/p' {CONF}"
+        )
         self._define("web", role)
         time.sleep((BEFORE_JOB_S - time.time()) % 60)
         with self._row(f"changed definition, {role} host killed", SINGLE_PORT) as traffic:
             self._begin_update(victim, traffic, role)
             victim.power_off()
-            self._wait_for_result(standby, "succeeded")
-            traffic.expect(definition={role})
-        self._check_one_release(survivor, standby)
+            # The release may have ended its host, so it is not tried on another one.
+            self._wait_for_result(standby, "succeeded" if is_master else "reverted")
+            traffic.expect(definition={role if is_master else previous})
+        if is_master:
+            self._check_one_release(survivor, standby)
 
         victim.power_on()
         victim.wait_until_booted()
+        if not is_master:
+            wait_until(lambda: _has_all_hosts(standby), "the return of the host")
+            self._supvisors("cluster update --yes")
         self._wait_until_healthy()
         self._check_one_release(*self._hosts.values())
 
@@ -260,6 +268,10 @@ def _latest_update(host: Host) -> dict[str, Any]:
     """Return the host's status of the latest update, or {} if it does not respond."""
     updates: list[dict[str, Any]] = status_of(host).get("deployments", [{}])
     return updates[-1]
+
+
+def _has_all_hosts(host: Host) -> bool:
+    return {each["statename"] for each in status_of(host).get("addresses", ())} == {"RUNNING"}
 
 
 def _unchanged_pids(host: Host) -> str:
