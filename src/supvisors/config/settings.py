@@ -245,14 +245,12 @@ def default_quorum(address_count: int) -> int:
 def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
     count = len(values["core"] or values["directors"] or values["addresses"] or (None,))
     values["quorum_follows"] = values["quorum"] is None
-
-    # The host of `supvisors init` has no `address_list`, however many hosts have joined it.
-    is_count_known = bool(values["core"] or values["directors"] or values["addresses"])
     if values["quorum"] is None:
         values["quorum"] = default_quorum(count)
-    elif is_count_known and values["quorum"] > count:
-        voters = "directors" if values["directors"] else "hosts"
-        voters = "hosts in core" if values["core"] else voters
+    elif values["quorum"] > count and (values["core"] or values["directors"]):
+        # Other hosts may have joined since `address_list` was written, so only `supvisors check`,
+        # which reads the saved list, compares the quorum with the number of hosts.
+        voters = "hosts in core" if values["core"] else "directors"
         reader.add_error(
             "quorum",
             f"the quorum is larger than the number of {voters}, which is {count}",

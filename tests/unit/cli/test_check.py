@@ -63,6 +63,12 @@ def test_included_files_and_expansions_are_followed(tmp_path: Path, free_port: i
     assert f"events on 127.0.0.1:{free_port}, 1 program (applications: web)" in done.stdout
 
 
+def test_a_quorum_above_the_number_of_hosts_is_an_error(tmp_path: Path) -> None:
+    done = run("check", write(tmp_path, f"{BASE}[supvisors]\nquorum = 2\n"))
+    assert done.returncode == 1
+    assert "the quorum is larger than the number of hosts, which is 1" in done.stdout
+
+
 def test_all_errors_are_reported_in_one_run(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{SERVER}{SUPERVISORD}minfds = many\n{RPC}[include]\nfiles = *.inc\n")
     included = write(

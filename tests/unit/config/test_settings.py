@@ -162,9 +162,9 @@ def test_whitespace_around_a_value_is_ignored() -> None:
             "logfile = %(here)s/supvisors.log.",
         ),
         (
-            {"quorum": "2", "address_list": "127.0.0.1"},
-            f"{FILE}:20: [supvisors] quorum = '2': the quorum is larger than the number of hosts, "
-            "which is 1. Use a number up to 1, for example: quorum = 1.",
+            {"quorum": "2", "address_list": "<a>127.0.0.1", "directors": "a"},
+            f"{FILE}:20: [supvisors] quorum = '2': the quorum is larger than the number of "
+            "directors, which is 1. Use a number up to 1, for example: quorum = 1.",
         ),
         (
             {"event_port": "6000", "internal_port": "6000"},
@@ -213,8 +213,9 @@ def test_an_error_names_file_line_option_value_and_fix(options: dict[str, str], 
     assert errors_of(options) == [line]
 
 
-def test_a_host_without_address_list_accepts_the_quorum_of_its_grown_cluster() -> None:
-    assert settings(quorum="2").quorum == 2
+def test_the_quorum_may_exceed_an_address_list_that_the_cluster_has_outgrown() -> None:
+    settings, _ = parse({"quorum": "2", "address_list": "127.0.0.1"})
+    assert settings.quorum == 2
 
 
 def test_several_entries_matching_this_host_are_an_error() -> None:

@@ -113,6 +113,7 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
     uses_nats = bool(usable.servers)
     faults += too_many_addresses(count, limit, where, has_keys=has_keys, uses_nats=uses_nats)
     faults += nats_problems(usable, where) if uses_nats else ()
+    faults += _unreachable_quorum(reading, usable)
     return SectionFindings(
         settings,
         None if "event_port" in invalid else usable.event_port,
@@ -278,6 +279,14 @@ def _moving_state_dir(reading: ParsedConf, settings: Settings) -> Iterator[Confi
         )
         fix = "Set state_dir to a directory that stays the same across deployments"
         yield problem_at(reading, SECTION, "state_dir", problem, fix, settings.state_dir)
+
+
+def _unreachable_quorum(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
+    count = len(settings.addresses)
+    if not settings.quorum_follows and not settings.voters and settings.quorum > count:
+        problem = f"the quorum is larger than the number of hosts, which is {count}"
+        hint = f"Use a number up to {count}, for example: quorum = {count // 2 + 1}"
+        yield problem_at(reading, SECTION, "quorum", problem, hint, str(settings.quorum))
 
 
 def _missing_log_directory(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
