@@ -250,7 +250,7 @@ def connect(
     host: str = LOCALHOST,
     port: int = 65002,
     *,
-    headers: Collection[str] = HEADERS,
+    headers: str | Collection[str] = HEADERS,
     application: str | Collection[str] | None = None,
     process: str | Collection[str] | None = None,
     address: str | Collection[str] | None = None,
@@ -277,6 +277,13 @@ def connect(
         CursorError: the cursor is damaged.
         ValueError: an argument is invalid, or two arguments cannot be combined.
     """
+    if not isinstance(since, Since | int | None):
+        raise ValueError(
+            f"since must be a datetime, a timedelta or a Unix timestamp, not {since!r}. "
+            "Hint: for the last hour, pass timedelta(hours=1)"
+        )
+    if isinstance(headers, str):
+        headers = [headers]
     unknown = sorted(set(headers) - set(HEADERS))
     if unknown:
         raise ValueError(

@@ -229,6 +229,24 @@ def test_connect_rejects_invalid_arguments() -> None:
             connect(**arguments)
 
 
+def test_since_as_text_is_rejected_with_the_valid_forms() -> None:
+    arguments: dict[str, Any] = {"since": "1h"}
+    with pytest.raises(ValueError, match=r"^since must be .* not '1h'.*timedelta\(hours=1\)$"):
+        connect(**arguments)
+
+
+def test_one_header_needs_no_list(make_agent: MakeSite) -> None:
+    agent = make_agent()
+
+    async def scenario() -> None:
+        async with connect(port=agent.port, headers="event") as stream:
+            agent.change(RUNNING)
+            agent.change(STOPPED)
+            assert [(await anext(stream)).header for _ in range(2)] == ["event", "event"]
+
+    run(scenario())
+
+
 def test_as_posix_ms_converts_seconds_and_datetimes() -> None:
     assert as_posix_ms(12.5) == 12_500
     assert as_posix_ms(datetime(1970, 1, 2, tzinfo=UTC)) == 86_400_000
