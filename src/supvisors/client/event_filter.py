@@ -17,6 +17,7 @@ from supvisors.domain.model import (
     HealthStatus,
     ProcessEvent,
     ProcessStatus,
+    filter_names,
     namespec,
 )
 from supvisors.utils import PROCESS_EVENT_HEADER
@@ -82,7 +83,7 @@ class EventFilter:
     Attributes:
         headers: the message types. A removal has the header of the removed object.
         applications: application names.
-        processes: namespecs (`group:name`), or `group:*` for all processes of an application.
+        processes: `group:name`, `group:*`, or only the name of a group or a process.
         addresses: host names.
     """
 
@@ -133,8 +134,7 @@ def _header_of(notification: Status | Event | Lost | Vanished) -> str:
 def _is_one_of(about: _About, processes: Collection[str]) -> bool:
     if not about.process:
         return False
-    names = (namespec(about.application, name) for name in (about.process, "*"))
-    return any(name in processes for name in names)
+    return not filter_names(namespec(about.application, about.process)).isdisjoint(processes)
 
 
 def _about(notification: Status | Event | Lost | Vanished) -> _About:

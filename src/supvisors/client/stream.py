@@ -7,6 +7,7 @@ ZeroMQ's descriptor is edge-triggered, so the socket is read until it is empty. 
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Collection, Sequence
 from datetime import datetime, timedelta
 from types import TracebackType
@@ -17,6 +18,8 @@ import zmq
 from supvisors.client.event_filter import EventFilter, LastHosts, as_set
 from supvisors.client.eventsocket import LOCALHOST, Curve, connected, endpoint_of, set_topic
 from supvisors.client.sync_session import SyncSession
+from supvisors.domain.model import filter_names
+from supvisors.utils import PROCESS_STATUS_HEADER
 from supvisors.wire import HEADERS, WireError
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import (
@@ -129,6 +132,7 @@ class EventStream:
             while not isinstance(await self._next(), Joined):
                 pass
             self._last_hosts.record_all(self.cluster)
+            self._warn_about_unknown_processes()
         except BaseException:
             self._close()
             raise
@@ -170,6 +174,16 @@ class EventStream:
                 return
             elif notification is None:
                 await self._wait()
+
+    def _warn_about_unknown_processes(self) -> None:
+        """Log each selected name that no process has. It is no error, because one may be added."""
+        if not self._filter.processes or PROCESS_STATUS_HEADER not in self._filter.headers:
+            return
+        known = {name for process in self.cluster.processes for name in filter_names(process)}
+        for name in sorted(self._filter.processes - known):
+            logging.getLogger("supvisors.client").warning(
+                "no process matches %r so far. Hint: 'supvisors status' lists the names", name
+            )
 
     async def _next(self) -> Notification:
         while True:
@@ -265,7 +279,9 @@ def connect(
         port: the agent's `event_port` option.
         headers: the message types to receive. `cluster` contains only statuses of these types.
         application: yield only messages about these applications.
-        process: yield only messages about these processes, given as `group:name` or `group:*`.
+        process: yield only messages about these processes, given as `group:name`, `group:*`, or
+            only the name of a group or a process. If `headers` includes `process`, a name that
+            matches no process is logged as a warning.
         address: yield only messages about these hosts, including the status of a process that has
             stopped there or has left them.
         since: first replay the process events since this time. Pass a datetime, a Unix timestamp in

@@ -99,10 +99,6 @@ def _read_on(text: str) -> tuple[str, ...]:
     return names
 
 
-def _read_namespecs(text: str) -> tuple[str, ...]:
-    return tuple(name if ":" in name else f"{name}:{name}" for name in read_names(text))
-
-
 def _read_url(text: str) -> str:
     parts = urlsplit(text)
     if not re.fullmatch(r"https?://[!-~]+", text) or not parts.hostname or parts.port == 0:
@@ -167,8 +163,8 @@ _STATES = OptionKind(
 )
 _NAMES = OptionKind(read_names, "names, separated by commas", "one, other")
 _NAMESPECS = OptionKind(
-    _read_namespecs,
-    "process names as group:name or group:*, separated by commas",
+    read_names,
+    "group:name, group:* or the name of a group or a process, separated by commas",
     "shop:web, camera:*",
 )
 _URL = OptionKind(_read_url, "an http or https URL", "https://chat.example.org/hooks/1")

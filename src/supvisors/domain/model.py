@@ -117,6 +117,15 @@ def namespec(group: str, name: str) -> str:
     return f"{group}:{name}"
 
 
+def filter_names(process: str) -> frozenset[str]:
+    """Return the names by which a filter of events can select the process with this namespec.
+
+    A name without a colon selects a group, and also the processes of that name in any group.
+    """
+    group, _, name = process.partition(":")
+    return frozenset((process, namespec(group, "*"), group, name))
+
+
 def application_of(name: str) -> str:
     """Return the application of a namespec, which is the part before its colon."""
     return name.partition(":")[0]

@@ -155,6 +155,13 @@ def test_stream_filter_passes_gaps_and_removals_that_may_concern_matching_events
         assert not passes(message_of(news))
 
 
+@pytest.mark.parametrize("name", ["shop", "web"])
+def test_process_filter_accepts_the_name_of_a_group_or_a_process(name: str) -> None:
+    passes = parse_request({"process": [name]}, ()).filter.passes
+    assert passes(message_of(Vanished("shop", "web")))
+    assert not passes(message_of(Vanished("mill", "db")))
+
+
 def test_conflation_keeps_every_event_and_the_last_status() -> None:
     def status(name: str, state: ProcessState) -> StreamMessage:
         return message_of(Status(ProcessStatus("g", name, state, True, 1), None, 1))

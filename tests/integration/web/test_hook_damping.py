@@ -52,6 +52,13 @@ def test_a_first_major_failure_is_reported_while_an_optional_program_keeps_faili
     assert receiver.sent[-1].data["body"]["major_failure"]
 
 
+def test_a_process_filter_needs_no_group_name() -> None:
+    receiver = Receiver(process="db")
+    receiver.change("web", ["RUNNING"])
+    receiver.change("db", ["RUNNING"])
+    assert [each.subject.process for each in receiver.sent] == ["shop:db"]
+
+
 def test_a_stop_of_a_failing_program_is_reported_at_once() -> None:
     receiver = Receiver()
     receiver.crash(20)

@@ -41,6 +41,8 @@ def open_alerts(messages: list[Notification]) -> set[str]:
         ({"application": "blog"}, ["db crashes", "rules differ"]),
         ({"process": "shop:db"}, ["update 7 failed", "rules differ"]),
         ({"process": "shop:*"}, ["web crashes", "update 7 failed", "rules differ"]),
+        ({"process": "shop"}, ["web crashes", "update 7 failed", "rules differ"]),
+        ({"process": "db"}, ["db crashes", "rules differ"]),
         ({"address": "a"}, ["web crashes", "update 7 failed", "rules differ"]),
         ({"address": "c"}, ["update 7 failed", "rules differ", "disk full"]),
     ],

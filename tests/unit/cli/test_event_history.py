@@ -63,6 +63,14 @@ def test_since_applies_filters_and_count(agent: AgentPublisher) -> None:
     assert events_of(done) == []
 
 
+@pytest.mark.parametrize("name", ["db", "db:", "pg"])
+def test_process_option_accepts_the_name_of_a_group_or_a_process(
+    agent: AgentPublisher, name: str
+) -> None:
+    done = run("events", "--since", "2h", "--json", "--port", str(agent.port), "--process", name)
+    assert events_of(done) == [("pg", 3)]
+
+
 def test_a_past_event_is_shown_with_its_publication_time(agent: AgentPublisher) -> None:
     done = run("events", "--since", "1d", "--port", str(agent.port))
     date, clock, header, name, state, *_ = done.stdout.splitlines()[0].split()

@@ -52,7 +52,15 @@ OF_WEB = {
             EventFilter(processes=frozenset({"web:*", "db:pg"})),
             {"process", "event", "health", "removed process"},
         ),
-        (EventFilter(processes=frozenset({"web:php"})), set()),
+        (
+            EventFilter(processes=frozenset({"web"})),
+            {"process", "event", "health", "removed process"},
+        ),
+        (
+            EventFilter(processes=frozenset({"nginx"})),
+            {"process", "event", "health", "removed process"},
+        ),
+        (EventFilter(processes=frozenset({"web:php", "php", "db:nginx", "nginx:*"})), set()),
         (
             EventFilter(addresses=frozenset({"alpha"})),
             {"address", "process", "event", "health", "removed process"},

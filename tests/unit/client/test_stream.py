@@ -247,6 +247,21 @@ def test_one_header_needs_no_list(make_agent: MakeSite) -> None:
     run(scenario())
 
 
+def test_a_process_filter_that_selects_no_known_process_logs_a_warning(
+    make_agent: MakeSite, caplog: pytest.LogCaptureFixture
+) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
+
+    async def scenario() -> None:
+        async with connect(port=agent.port, process=["nginx", "web", "web:*", "ngnix"]):
+            pass
+
+    run(scenario())
+    (warning,) = caplog.messages
+    assert warning.startswith("no process matches 'ngnix'")
+
+
 def test_as_posix_ms_converts_seconds_and_datetimes() -> None:
     assert as_posix_ms(12.5) == 12_500
     assert as_posix_ms(datetime(1970, 1, 2, tzinfo=UTC)) == 86_400_000

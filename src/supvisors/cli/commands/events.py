@@ -14,7 +14,7 @@ from rich.text import Text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.remote.names import as_namespec, expand
+from supvisors.cli.remote.names import as_namespec, expand, namespec_of
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.event_port import (
@@ -107,10 +107,10 @@ def events(
     # Only the configured event port is known to belong to the supervisord of the configuration.
     is_configured_port = not port and host == EVENT_HOST
     if process:
-        process = [as_namespec(name) for name in process]
+        process = [as_namespec(name) if ":" in name else name for name in process]
         if is_configured_port:
             with suppress(CommandError):  # the event port needs no configuration file
-                process = expand(connect(conf), process)
+                process = _with_namespecs(process, conf)
 
     query = EventQuery(
         host=host,
@@ -137,6 +137,13 @@ def events(
         return show_events(query, _past_line_printer())
     about = [*(application or ()), *(process or ()), *(address or ())]
     return _show_past_with_history(query, conf, about)
+
+
+def _with_namespecs(names: Sequence[str], conf: str | None) -> list[str]:
+    """Resolve the names of programs and processes, because the history mentions only namespecs."""
+    agent = connect(conf)
+    named = (each for each in agent.get_all_process_info() if each["process_name"] in names)
+    return [*expand(agent, names), *map(namespec_of, named)]
 
 
 def _parse_headers(headers: Sequence[str]) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from supvisors.domain.model import (
     HealthState,
     ProcessState,
     SupvisorsState,
+    filter_names,
 )
 from supvisors.web.feed.messages import StreamId, StreamMessage, Subject, parse_id
 from supvisors.web.problems import HttpError
@@ -28,7 +29,10 @@ from supvisors.wire import HEADERS
 FILTER_KEYS: Final = {
     "header": "Return only these message types, separated by commas.",
     "application": "Return only messages about these applications.",
-    "process": "Return only messages about these processes (`group:name` or `group:*`).",
+    "process": (
+        "Return only messages about these processes: `group:name`, `group:*`, or only the name of "
+        "a group or a process."
+    ),
     "address": (
         "Return only messages about these hosts, including the status of a process that has "
         "stopped there or has left them."
@@ -92,7 +96,7 @@ class StreamFilter:
     def _matches_name(self, subject: Subject) -> bool:
         if self.applications and subject.application not in self.applications:
             return False
-        names = (subject.process, f"{subject.application}:*") if subject.process else ()
+        names = filter_names(subject.process) if subject.process else ()
         return not self.processes or not self.processes.isdisjoint(names)
 
     def _matches_address(self, subject: Subject) -> bool:
@@ -129,7 +133,7 @@ def parse_request(
     chosen = StreamFilter(
         frozenset(headers),
         frozenset(query.get("application", ())),
-        frozenset(name if ":" in name else f"{name}:{name}" for name in query.get("process", ())),
+        frozenset(query.get("process", ())),
         frozenset(query.get("address", ())),
         frozenset(states),
     )

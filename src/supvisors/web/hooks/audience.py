@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HookSettings
+from supvisors.domain.model import application_of, filter_names
 from supvisors.web.hooks.conditions import About, Condition, is_managed_and_down
 
 
@@ -55,10 +56,11 @@ def _passes_filters(hook: HookSettings, about: About, *, is_alarm: bool) -> bool
         return True
     if hook.application and set(hook.application).isdisjoint(about.applications):
         return False
-    return not hook.process or any(_concerns(about, namespec) for namespec in hook.process)
+    return not hook.process or any(_concerns(about, name) for name in hook.process)
 
 
-def _concerns(about: About, namespec: str) -> bool:
-    """Return whether a warning about applications concerns `group:name` or `group:*`."""
-    group, _, name = namespec.partition(":")
-    return group in about.applications and (name == "*" or about.process in ("", namespec))
+def _concerns(about: About, name: str) -> bool:
+    """Return whether a warning about applications concerns a name in the filter `process`."""
+    if about.process:
+        return name in filter_names(about.process)
+    return application_of(name) in about.applications

@@ -12,6 +12,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 
 from supvisors.api.control_socket import as_json
+from supvisors.domain.model import filter_names
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed import selection
 from supvisors.web.feed.feed import Feed
@@ -145,10 +146,14 @@ def _matches_names(entry: dict[str, Any], selected: StreamFilter) -> bool:
     """Return whether a history entry's text contains a name from each non-empty filter."""
     text = "{who} {what} {why}".format_map(entry)
     words = {word.rstrip(":") for word in re.split(r"[\s,;()#]+", text)}
-    groups = {word.partition(":")[0] for word in words}
-    words |= groups | {f"{group}:*" for group in groups}
-    filters = (selected.applications, selected.processes, selected.addresses)
-    return all(not names or not names.isdisjoint(words) for names in filters)
+    words |= {word.partition(":")[0] for word in words}
+    processes = {name for word in words for name in filter_names(word)}
+    filters = (
+        (selected.applications, words),
+        (selected.processes, processes),
+        (selected.addresses, words),
+    )
+    return all(not names or not names.isdisjoint(mentioned) for names, mentioned in filters)
 
 
 def _limit(query: selection.Query) -> int:
