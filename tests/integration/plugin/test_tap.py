@@ -228,6 +228,20 @@ def test_added_removed_and_resized_groups_are_reported(host: LiveHost, probe: Pr
     assert "many:002" not in replayed(probe.inputs.lines())
 
 
+def test_supervisorctl_update_keeps_the_time_of_the_last_event(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(SLEEPER)
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    host.write(SLEEPER.replace("1000", "2000"))
+    host.ctl("update")
+
+    stopped = probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
+    (replacement,) = probe.inputs.wait("GroupAdded", group="sleeper")["processes"]
+    assert replacement["event_ns"] == stopped["wall_ns"]
+
+
 def test_shutdown_is_reported_before_the_runs_that_it_ends(host: LiveHost, probe: Probe) -> None:
     host.write("[program:flapping]\ncommand = true\nstartsecs = 0\nautorestart = true")
     host.start()

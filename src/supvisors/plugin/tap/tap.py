@@ -77,6 +77,8 @@ class Tap:
         self._groups: dict[str, dict[str, ProcessHooks]] = {}
         #: By group, the digest of the definition that was recorded last.
         self._digests: dict[str, str] = {}
+        #: By namespec, the time of the last event in the group that was replaced or removed last.
+        self._previous_events_ns: dict[str, int] = {}
         self._recorded_leaving: str | None = None
 
     def subscribe(self, supervisord: Supervisor) -> None:
@@ -96,6 +98,7 @@ class Tap:
         was = self.processes()
         self._groups = {}
         self._digests = {}
+        self._previous_events_ns = {}
         for name, group in self._supervisord.process_groups.items():
             self._hook_group(name, group)
         self._tracker.programs.take_changes()  # each snapshot has all reports, and so has `reset`
@@ -220,6 +223,7 @@ class Tap:
 
     def _on_group_removed(self, event: events.ProcessGroupRemovedEvent) -> None:
         was = self.group(event.group)
+        self._save_event_times(event.group)  # `supervisorctl update` adds it again next
         del self._digests[event.group]
         self._runs.remove(self._groups.pop(event.group).values())
         self._runs.load_checks(event.group)
@@ -228,6 +232,7 @@ class Tap:
 
     def _on_group_changed(self, event: GroupChangedEvent) -> None:
         content = {"group": event.group, "was": self.group(event.group)}
+        self._save_event_times(event.group)
         self._runs.remove(event.replaced)
         self._runs.load_checks(event.group)
         self._record_reports()
@@ -257,12 +262,21 @@ class Tap:
         else:  # an automatic restart, or a call that waits for this state
             self._wakeups.soon()
 
+    def _save_event_times(self, group: str) -> None:
+        self._previous_events_ns = {
+            hooks.namespec: hooks.reported.event_ns for hooks in self._groups[group].values()
+        }
+
     def _hook_group(self, name: str, group: ProcessGroupBase) -> None:
         self._digests[name] = digest_of(group.config)
         self._groups[name] = {
             process_name: self._hook(process) for process_name, process in group.processes.items()
         }
         for hooks in self._groups[name].values():
+            # An update creates new process objects, but for clients the process is the same.
+            previous_ns = self._previous_events_ns.pop(hooks.namespec, 0)
+            hooks.reported.event_ns = max(hooks.reported.event_ns, previous_ns)
+
             if not is_agent(hooks.process) and not hooks.spawns:
                 hooks.restore_args(self._tracker.instruction(hooks.namespec).arguments)
 
