@@ -9,11 +9,14 @@ from __future__ import annotations
 import errno
 import os
 import re
+import secrets
 import socket
+import struct
 import threading
+import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -129,6 +132,7 @@ def connected(
     curve: Curve | None = None,
     kind: int = zmq.SUB,
     queue_length: int | None = None,
+    monitor: str | None = None,
 ) -> zmq.Socket[bytes]:
     """Return a new socket that has started to connect. The caller must close it.
 
@@ -136,6 +140,7 @@ def connected(
         kind: SUB, or XSUB for the protocol with sequence numbers (see `set_topic`).
         queue_length: the maximum number of unread messages that ZeroMQ queues; None for the default
             in `SOCKET_OPTIONS`.
+        monitor: an inproc endpoint on which ZeroMQ reports each connection and disconnection.
 
     Raises:
         ValueError: a key is invalid.
@@ -149,6 +154,8 @@ def connected(
         sub.setsockopt(zmq.IPV6, "[" in endpoint)
         if curve is not None:
             curve.apply(sub)
+        if monitor is not None:
+            sub.monitor(monitor, zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED)
         sub.connect(endpoint)
     except BaseException:
         sub.close()
@@ -257,11 +264,17 @@ class EventSubscriber(Subscriptions):
         curve: Curve | None = None,
     ) -> None:
         self.endpoint = endpoint_of(host, event_port)
+        self._disconnected_s: float | None = None
         self._context = zmq_context
         self._curve = curve
         self._requests: deque[tuple[int, bytes]] = deque()
         self._wake_lock = threading.Lock()
         self._wake_writer: socket.socket | None = None
+
+    @property
+    def outage_s(self) -> float | None:
+        """How long there has been no connection, or None. Read it after `messages` yields None."""
+        return None if self._disconnected_s is None else time.monotonic() - self._disconnected_s
 
     def subscribe(self, prefix: str) -> None:
         self.request(zmq.SUBSCRIBE, prefix.encode())
@@ -298,12 +311,11 @@ class EventSubscriber(Subscriptions):
             zmq.ContextTerminated: the caller terminated the context.
             ValueError: a key is invalid.
         """
-        with (
-            self._open_wake_socket() as wake_reader,
-            connected(self._context, self.endpoint, self._curve, self._KIND) as sub,
-        ):
+        self._disconnected_s = time.monotonic()
+        with self._open_wake_socket() as wake_reader, self._open_sockets() as (sub, monitor):
             poller = zmq.Poller()
             poller.register(sub, zmq.POLLIN)
+            poller.register(monitor, zmq.POLLIN)
             poller.register(wake_reader, zmq.POLLIN)
             while not is_over():
                 self._apply_requests(sub)
@@ -313,6 +325,8 @@ class EventSubscriber(Subscriptions):
                     ready = dict(poller.poll(timeout_ms()))
                     if wake_reader.fileno() in ready:
                         wake_reader.recv(4096)
+                    if monitor in ready:
+                        self._read_connection_changes(monitor)
                     if sub not in ready:
                         yield None
                 else:
@@ -322,6 +336,35 @@ class EventSubscriber(Subscriptions):
         while self._requests:
             option, prefix = self._requests.popleft()
             set_topic(sub, option, prefix)
+
+    def _read_connection_changes(self, monitor: zmq.Socket[bytes]) -> None:
+        while monitor.poll(0):
+            (event,) = struct.unpack_from("=H", monitor.recv_multipart()[0])
+            if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
+                self._disconnected_s = None
+            elif self._disconnected_s is None:  # each failed handshake is a disconnection too
+                self._disconnected_s = time.monotonic()
+
+    @contextmanager
+    def _open_sockets(self) -> Iterator[tuple[zmq.Socket[bytes], zmq.Socket[bytes]]]:
+        """Provide the socket for the messages, and one that reports its connections.
+
+        ZeroMQ's I/O thread blocks if it cannot deliver a report. The second socket therefore has an
+        unlimited queue, and is open for as long as reports are enabled.
+        """
+        reports = f"inproc://supvisors.client.{secrets.token_hex(8)}"
+        with self._context.socket(zmq.PAIR) as monitor:
+            monitor.setsockopt(zmq.LINGER, 0)
+            monitor.setsockopt(zmq.RCVHWM, 0)
+            monitor.connect(reports)
+            with connected(
+                self._context, self.endpoint, self._curve, self._KIND, monitor=reports
+            ) as sub:
+                try:
+                    yield sub, monitor
+                finally:
+                    with suppress(zmq.ContextTerminated):  # that has disabled the reports already
+                        sub.disable_monitor()
 
     @contextmanager
     def _open_wake_socket(self) -> Iterator[socket.socket]:

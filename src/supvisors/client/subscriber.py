@@ -68,6 +68,8 @@ CALLBACKS: Final = {
 #: An attribute that marks the log records of messages that are also printed.
 PRINTED: Final = "supvisors_printed"
 _JOIN_STEP_S: Final = 0.25
+#: A shorter time without a connection, as during a quick restart of the agent, is not logged.
+_OUTAGE_WARNING_S: Final = 2.0
 
 
 def create_logger(level: int = logging.INFO) -> logging.Logger:
@@ -138,7 +140,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     Select messages with the `subscribe_…` methods of this object or of its `subscriber`, then call
     `start()`. The thread calls an `on_…` method for each message; override the ones that you need.
     By default they print the message to stdout and log it. The client reconnects automatically when
-    the agent restarts.
+    the agent restarts, and logs a warning after two seconds without a connection.
 
     The thread is not a daemon, so the program keeps running after its main thread ends. Call
     `stop()` to end the thread. Ctrl-C closes the socket and ends the program within
@@ -208,6 +210,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             )
         self.stop_event = threading.Event()
         self._ended = threading.Event()
+        self._has_logged_outage = False
         self._received = 0
         self._malformed_counts = dict.fromkeys(wire.Reason, 0)
         self._callback_errors = 0
@@ -298,6 +301,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
                 self._session.start()
             with closing(self.subscriber.messages(self._should_stop, self._wait_ms)) as messages:
                 for frames in messages:
+                    if frames is None:
+                        self._log_outage()
                     self._handle(frames)
         except CursorError as error:
             self._call("on_cursor_error", error)
@@ -404,6 +409,22 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         text = json_text(data)
         self.logger.info("got %s %s", header, text, extra={PRINTED: True})
         print(header, text, flush=True)  # flush, because stdout may be a pipe
+
+    def _log_outage(self) -> None:
+        """Log once that there is no connection, and once that there is one again."""
+        endpoint = self.subscriber.endpoint
+        outage_s = self.subscriber.outage_s
+        if outage_s is None:
+            if self._has_logged_outage:
+                self.logger.info("connected to Supvisors at %s", endpoint)
+            self._has_logged_outage = False
+        elif outage_s >= _OUTAGE_WARNING_S and not self._has_logged_outage:
+            self.logger.warning(
+                "cannot connect to Supvisors at %s; still trying. Hint: check that supervisord is "
+                "running, that this is its event_port, and for another host also the keys",
+                endpoint,
+            )
+            self._has_logged_outage = True
 
     def _wait_ms(self) -> int:
         due_s = self._session.due_s if self._session is not None else None

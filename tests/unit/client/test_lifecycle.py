@@ -8,7 +8,7 @@ import signal
 import threading
 import weakref
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Any
 
 import pytest
@@ -17,6 +17,8 @@ import zmq
 from supvisors.domain.model import ApplicationState, ApplicationStatus
 from tests.support.client.fixtures import Listen
 from tests.support.client.harness import BODIES, TIMEOUT_S, Publisher, Recorder
+from tests.support.live.harness import wait_for
+from tests.support.ports import free_port
 
 LONG_BODY = ApplicationStatus("n" * 2_000, ApplicationState.RUNNING)
 
@@ -220,6 +222,23 @@ def test_client_may_start_before_the_publisher(listen: Listen) -> None:
         assert interface.next_call()[0] == "event"
     finally:
         late.close()
+
+
+def test_client_warns_once_for_each_period_without_a_publisher(listen: Listen) -> None:
+    port = free_port()
+    interface = listen(port, "event")
+    lines = interface.log.lines
+    wait_for(lambda: lines, "the warning")
+    with closing(Publisher(port)) as publisher:
+        publisher.next_subscription()
+        wait_for(lambda: len(lines) > 1, "the notice of the connection")
+    wait_for(lambda: len(lines) > 2, "the second warning")
+
+    warning, connected, repeated = lines
+    assert warning.startswith(f"WARNING cannot connect to Supvisors at tcp://127.0.0.1:{port}")
+    assert "event_port" in warning
+    assert connected.startswith("INFO connected to Supvisors")
+    assert repeated == warning
 
 
 def test_stop_leaks_no_thread_or_file_descriptor(publisher: Publisher) -> None:
