@@ -48,7 +48,7 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         (f"{HOOK}url = file:///etc/passwd", "http or https"),
         (f"{HOOK}on = crash", "event, process"),
         (f"{HOOK}on = address\nstate = FATAL", "SILENT"),
-        (f"{HOOK}on = alarm\nprocess = a:b", "does not apply"),
+        (f"{HOOK}on = address\nprocess = a:b", "does not apply"),
         (f"{HOOK}template = $colour", "unknown variable $colour"),
         (f"{HOOK}template = 5 %", "%% for a percent sign"),
         (HOOK + 'template = {"text": "$text, see #ops"}', "\\u0023"),
