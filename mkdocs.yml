@@ -102,6 +102,7 @@ nav:
           - Change the topology: docs/changing-topology.md
           - Operate NATS: docs/nats.md
       - Integrate:
+          - The event interface: docs/event-interface.md
           - Subscribe to events: docs/event-port.md
           - Use the Python client: docs/python-client.md
           - Use the Java client: docs/java-client.md
@@ -125,7 +126,6 @@ nav:
       - Notifications in detail: docs/hook-reference.md
       - Health status: docs/health-status.md
       - States and the quorum: docs/states.md
-      - Messages: docs/messages.md
       - Event protocol: wire/README.md
       - Python reference: docs/python-reference.md
       - HTTP API: docs/http-api.md

@@ -116,7 +116,7 @@ class Phase(StrEnum):
 
 
 class CauseCode(StrEnum):
-    """Why a process has changed its state, as published in `facts` (docs/messages.md)."""
+    """Why a process has changed its state, as published in `facts` (docs/event-interface.md)."""
 
     NONE = ""
     #: `autostart` or a start sequence, also after a reboot.

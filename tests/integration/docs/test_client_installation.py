@@ -1,12 +1,17 @@
-"""The pages of the Python and Java clients lead from an empty project to the first event."""
+"""The pages of the clients lead from an empty project to the first event.
+
+The samples of "The event interface" run in the same tests, so that each library is built once.
+"""
 
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import shutil
 import sys
 import tomllib
+from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
@@ -14,7 +19,7 @@ import pytest
 
 from tests.support.client.builds import run
 from tests.support.client.harness import BODIES, Publisher
-from tests.support.client.java import SOURCE, main_class
+from tests.support.client.java import SOURCE
 from tests.support.client.program import running
 from tests.support.docs.pages import BLOCK
 from tests.support.ports import free_port
@@ -74,6 +79,28 @@ def assert_prints_an_event(publisher: Publisher, *command: str) -> None:
         assert "nginx" in program.next_line()
 
 
+def sample(language: str) -> tuple[str, str, list[str]]:
+    """Return the file name, the source and the commands of a sample of "The event interface"."""
+    page = (ROOT / "docs/event-interface.md").read_text()
+    pattern = rf"Save this as `(\S+)`:\n\n```{language}\n(.*?)^```.*?^```sh\n(.*?)^```"
+    ((name, source, commands),) = re.findall(pattern, page, re.M | re.S)
+    return name, source, commands.splitlines()
+
+
+def assert_sample_prints_an_event(
+    language: str, directory: Path, already_run: Sequence[str] = ()
+) -> None:
+    """Save, build and run a sample of "The event interface" as the page describes."""
+    name, source, (*build, start) = sample(language)
+    with closing(Publisher()) as publisher:
+        (directory / name).write_text(source.replace("65002", str(publisher.port)))
+        for command in build:
+            if command not in already_run:
+                run("env", f"--chdir={directory}", "sh", "-c", command)
+        shell_command = ("env", f"--chdir={directory}", "sh", "-c", f"exec {start}")
+        assert_prints_an_event(publisher, *shell_command)
+
+
 def repository_without_our_client(directory: Path) -> Path:
     """Create a Maven repository that shares the user's downloads, but has no `org.supvisors`."""
     downloads = Path.home() / ".m2/repository"
@@ -92,6 +119,7 @@ def test_python_page_installs_the_client_in_an_empty_project(tmp_path: Path) -> 
         program = first_block(page, "python").replace("65002", str(publisher.port))
         assert_prints_an_event(publisher, f"{tmp_path}/.venv/bin/python", "-Iuc", program)
     run(f"{tmp_path}/.venv/bin/python", "-Ic", LIGHT_CLIENT, f"http://127.0.0.1:{free_port()}")
+    assert_sample_prints_an_event("python", tmp_path)
 
 
 @pytest.mark.needs("java")
@@ -105,16 +133,24 @@ def test_java_page_installs_the_client_for_an_empty_maven_project(tmp_path: Path
     checkout = tmp_path / "checkout"
     shutil.copytree(SOURCE, checkout / "clients/java", ignore=shutil.ignore_patterns("target"))
     shell(first_block(page, "sh"), checkout, options)
+    assert_sample_prints_an_event("java", checkout, first_block(page, "sh").splitlines())
 
     project = tmp_path / "project"
     sources = project / "src/main/java"
     sources.mkdir(parents=True)
     (project / "pom.xml").write_text(POM.format(first_block(page, "xml")))
     with closing(Publisher()) as publisher:
-        (sources / "Block.java").write_text(main_class(first_block(page, "java"), publisher.port))
+        name, source, _ = sample("java")
+        (sources / name).write_text(source.replace("65002", str(publisher.port)))
         shell("mvn --batch-mode --quiet compile dependency:copy-dependencies", project, options)
         class_path = f"{project}/target/classes:{project}/target/dependency/*"
-        assert_prints_an_event(publisher, "java", "-cp", class_path, "Block")
+        assert_prints_an_event(publisher, "java", "-cp", class_path, Path(name).stem)
+
+
+@pytest.mark.needs("cpp")
+def test_cpp_sample_builds_in_a_checkout_and_prints_an_event(tmp_path: Path) -> None:
+    (tmp_path / "clients").symlink_to(ROOT / "clients")
+    assert_sample_prints_an_event("cpp", tmp_path)
 
 
 def test_python_page_installs_the_versions_that_the_package_requires() -> None:

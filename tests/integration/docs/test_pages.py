@@ -42,7 +42,9 @@ LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml
 
 
 def _text(page: Path) -> str:
-    """Return a page without the section that test_client_installation.py runs."""
+    """Return a page without the parts that test_client_installation.py runs."""
+    if page.name == "event-interface.md":
+        return BLOCK.sub(lambda block: "" if block[1] == "sh" else block[0], page.read_text())
     if page.name not in ("python-client.md", "java-client.md"):
         return page.read_text()
     return re.sub(r"^## Install\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)

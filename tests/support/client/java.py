@@ -44,6 +44,8 @@ def jar(classifier: str = "-all") -> Path:
 
 def main_class(block: str, port: int) -> str:
     """Return the source of the class `Block`, whose main method runs a block of the page."""
+    if "public class Events" in block:
+        return block.replace("class Events", "class Block").replace("65002", str(port))
     imports = [line for line in block.splitlines() if line.startswith("import ")]
     body = "\n".join(line for line in block.splitlines() if line not in imports)
     return (
