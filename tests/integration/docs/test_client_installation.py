@@ -82,7 +82,7 @@ def assert_prints_an_event(publisher: Publisher, *command: str) -> None:
 def sample(language: str) -> tuple[str, str, list[str]]:
     """Return the file name, the source and the commands of a sample of "The event interface"."""
     page = (ROOT / "docs/event-interface.md").read_text()
-    pattern = rf"Save this as `(\S+)`:\n\n```{language}\n(.*?)^```.*?^```sh\n(.*?)^```"
+    pattern = rf"Save this as \*(\S+)\*:\n\n```{language}\n(.*?)^```.*?^```sh\n(.*?)^```"
     ((name, source, commands),) = re.findall(pattern, page, re.M | re.S)
     return name, source, commands.splitlines()
 
