@@ -367,13 +367,13 @@ def _check_filters(reader: SectionReader, hook: HookSettings) -> None:
     if unknown := [state for state in hook.state if state not in known]:
         reader.add_error(
             "state",
-            f"the state {unknown[0]} never occurs in the notifications selected by 'on = {on}'",
+            f"the state {unknown[0]} never occurs in the notifications selected by '{on}'",
             f"Use one or more of {', '.join(known)}",
         )
     for option, headers in _SUBJECTS.items():
         if reader.is_set(option) and headers.isdisjoint(hook.on):
             reader.add_error(
                 option,
-                f"this filter does not apply to the notifications selected by 'on = {on}'",
+                f"this filter does not apply to the notifications selected by '{on}'",
                 "Remove the filter, or change the option 'on'",
             )

@@ -40,7 +40,7 @@ exit 1
 """
 RULES: Final = """
 <root><application name="shop"><failover>{failover}</failover>
-  <program name="db"><start_sequence>1</start_sequence></program>
+  <program name="db"><start_sequence>1</start_sequence><wait_exit>false</wait_exit></program>
   <program name="migrate"><start_sequence>2</start_sequence><wait_exit>true</wait_exit></program>
   <program name="web"><start_sequence>3</start_sequence><readiness log="listening"/>{web}</program>
   <program pattern="worker"><start_sequence>3</start_sequence></program>
@@ -473,7 +473,7 @@ def test_the_repair_of_a_failing_program_does_not_wait_for_a_busy_worker(tmp_pat
             shop.wait_result("succeeded")
 
 
-def test_an_update_completes_itself_after_its_host_has_died_in_a_stop(tmp_path: Path) -> None:
+def test_an_update_is_reverted_after_its_host_has_died_in_a_stop(tmp_path: Path) -> None:
     with open_shop(tmp_path, "db web worker") as shop:
         shop.write(web="v2", worker="v2")
         (tmp_path / "web.busy").touch()
@@ -482,11 +482,10 @@ def test_an_update_completes_itself_after_its_host_has_died_in_a_stop(tmp_path: 
             shop.hosts.kill_host("alpha")
         (tmp_path / "web.busy").unlink()
 
-        shop.wait_result("succeeded")
-        shop.wait("start worker0 v2 beta")
-        web_starts = [each for each in shop.starts() if each.startswith("start web")]
-        assert web_starts == ["start web v1 beta", "start web v2 beta"]
-        assert shop.record()["summary"] == "update 1 of shop succeeded without alpha"
+        shop.wait_result("reverted")
+        shop.wait("start worker0 v1 beta")
+        assert [each for each in shop.starts() if " v2 " in each] == []
+        assert_mentions(shop.record()["summary"], "failed on alpha", "the host was lost")
 
 
 @pytest.mark.timers({"supervision.runs.tracker.MASTER_WAIT_S": 3})
@@ -717,7 +716,7 @@ def test_an_update_stops_no_program_whose_requirement_is_down(tmp_path: Path) ->
     with open_shop(tmp_path, "db web", web="<requires>:db</requires>", count=1) as shop:
         shop.run("stop", "shop:db")
         shop.write(web="v2")
-        assert_mentions(shop.update("--timeout", "2", status=1), "was not restarted", "shop:db")
+        assert_mentions(shop.update("--timeout", "2", status=1), "nothing was updated", "shop:db")
         assert shop.journal() == []
 
 
