@@ -10,17 +10,18 @@ import asyncio
 import sqlite3
 import sys
 
-from supvisors.client import Event, Gap, Lost, Missed, connect
+from supvisors.client import Event, Gap, Lost, Missed, Survived, connect
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS events (id, time, host, process, state, cause, previous_host, reason);
 CREATE TABLE IF NOT EXISTS lost_with_host (time, host, process);
+CREATE TABLE IF NOT EXISTS survived (time, host, process);
 CREATE TABLE IF NOT EXISTS gaps (host, count, description);
 CREATE TABLE IF NOT EXISTS position (key PRIMARY KEY, cursor);
 """
 
 
-def insert(database: sqlite3.Connection, item: Event | Lost | Gap | Missed) -> None:
+def insert(database: sqlite3.Connection, item: Event | Lost | Survived | Gap | Missed) -> None:
     """Add the row for one item of the stream."""
     row: tuple[object, ...]
     match item:
@@ -32,6 +33,9 @@ def insert(database: sqlite3.Connection, item: Event | Lost | Gap | Missed) -> N
         case Lost(body=body):
             row = (body.now_s, body.address, f"{body.group}:{body.name}")
             database.execute("INSERT INTO lost_with_host VALUES (?, ?, ?)", row)
+        case Survived(body=body):
+            row = (body.now_s, body.address, f"{body.group}:{body.name}")
+            database.execute("INSERT INTO survived VALUES (?, ?, ?)", row)
         case Missed(address=host, first=first, last=last):
             row = (host, last - first + 1, repr(item))
             database.execute("INSERT INTO gaps VALUES (?, ?, ?)", row)
@@ -46,7 +50,7 @@ async def audit(database: sqlite3.Connection, port: int) -> None:
     since = None if cursor else 0
     async with connect(port=port, headers=["event"], cursor=cursor, since=since) as stream:
         async for item in stream:
-            if isinstance(item, Event | Lost | Gap | Missed):
+            if isinstance(item, Event | Lost | Survived | Gap | Missed):
                 with database:
                     insert(database, item)
                     database.execute("REPLACE INTO position VALUES (1, ?)", (stream.cursor,))

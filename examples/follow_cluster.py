@@ -25,6 +25,7 @@ from supvisors.client import (
     Stale,
     Status,
     StreamEvent,
+    Survived,
     Vanished,
     connect,
 )
@@ -55,6 +56,9 @@ def print_item(item: StreamEvent) -> None:
         case Lost(body, source, facts, t):
             known = {"facts": facts and asdict(facts), "t": t}
             print_line({"lost": body_as_dict(body), "id": source, **known})
+        case Survived(body, source, facts, t):
+            known = {"facts": facts and asdict(facts), "t": t}
+            print_line({"survived": body_as_dict(body), "id": source, **known})
         case Stale() | Current():
             print_line({item.header: True})
         case Vanished(application, process):
@@ -82,7 +86,7 @@ async def follow(port: int, file: Path | None) -> None:
         save_cursor(stream, file)
         async for item in stream:
             print_item(item)
-            if isinstance(item, Event | Lost | Gap | Missed):
+            if isinstance(item, Event | Lost | Survived | Gap | Missed):
                 save_cursor(stream, file)
 
 

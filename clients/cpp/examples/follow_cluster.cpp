@@ -50,7 +50,7 @@ bool moves_cursor(const StreamItem& item) {
     const auto* change = std::get_if<Change>(&item);
     return std::holds_alternative<Joined>(item) || std::holds_alternative<Gap>(item) ||
            std::holds_alternative<Missed>(item) || std::holds_alternative<Lost>(item) ||
-           (change != nullptr && change->id);
+           std::holds_alternative<Survived>(item) || (change != nullptr && change->id);
 }
 
 void print(const Cluster& cluster) {

@@ -64,6 +64,12 @@ inline json of_output(const Output& output) {
                             {"facts", of_facts(lost.facts)},
                             {"t", lost.time_ms}};
             },
+            [](const Survived& survived) {
+                return json{{"survived", of_body(survived.body)},
+                            {"id", of_source(survived.id)},
+                            {"facts", of_facts(survived.facts)},
+                            {"t", survived.time_ms}};
+            },
             [](const Change& change) {
                 json told{{"facts", of_facts(change.facts)}, {"t", change.time_ms}};
                 if (change.id) {

@@ -137,7 +137,7 @@ TEST_CASE("the transcripts reach every output") {
     const std::set<std::string> known{"subscribe", "unsubscribe", "joined", "status", "body",
                                       "facts",     "t",           "event",  "id",     "removed",
                                       "gap",       "missed",      "lost",   "stale",  "current",
-                                      "foreign_cursor"};
+                                      "survived",  "foreign_cursor"};
     CHECK(reached == known);
 }
 

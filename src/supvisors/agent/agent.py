@@ -73,6 +73,7 @@ from supvisors.core.protocol.outputs import (
     Persist,
     PersistRules,
     PublishLoss,
+    PublishSurvival,
     RosterChanged,
     RunLocal,
     SaveTable,
@@ -371,8 +372,8 @@ class Agent:
                 self._router.publish(output)
                 self._events.history.add_crash(output)
                 self._control_socket.changed()
-            case PublishLoss(lost):
-                self._router.publish_loss(lost)
+            case PublishLoss() | PublishSurvival():
+                self._router.publish_fate(output)
             case LogEntry():
                 self._write_log(output)
             case _ if isinstance(output, Persist):

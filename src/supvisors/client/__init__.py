@@ -40,6 +40,7 @@ if TYPE_CHECKING:
         Missed,
         Stale,
         Status,
+        Survived,
         Vanished,
     )
     from supvisors.wire.sync.watermarks import CursorError
@@ -73,6 +74,7 @@ __all__ = [
     "StreamEvent",
     "SupvisorsState",
     "SupvisorsStatus",
+    "Survived",
     "Vanished",
     "connect",
 ]

@@ -25,12 +25,11 @@ from supvisors.wire import HEADERS
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import (
     Current,
-    Event,
     Gap,
     Joined,
-    Lost,
     Missed,
     Notification,
+    ProcessRecord,
     Stale,
     Status,
     Vanished,
@@ -125,7 +124,7 @@ def as_set(names: str | Collection[str] | None) -> frozenset[str] | None:
     return frozenset([names] if isinstance(names, str) else names)
 
 
-def _header_of(notification: Status | Event | Lost | Vanished) -> str:
+def _header_of(notification: Status | ProcessRecord | Vanished) -> str:
     if isinstance(notification, Vanished):
         return "process" if notification.process else "application"
     return notification.header
@@ -137,7 +136,7 @@ def _is_one_of(about: _About, processes: Collection[str]) -> bool:
     return not filter_names(namespec(about.application, about.process)).isdisjoint(processes)
 
 
-def _about(notification: Status | Event | Lost | Vanished) -> _About:
+def _about(notification: Status | ProcessRecord | Vanished) -> _About:
     if isinstance(notification, Vanished):
         return _About(notification.application, notification.process)
     match notification.body:

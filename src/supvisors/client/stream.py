@@ -30,8 +30,10 @@ from supvisors.wire.sync.outputs import (
     Lost,
     Missed,
     Notification,
+    ProcessRecord,
     Stale,
     Status,
+    Survived,
     Vanished,
 )
 
@@ -41,7 +43,7 @@ WAITING_MAX: Final = 100_000
 BATCH: Final = 100
 
 #: The types of the items that a stream yields.
-StreamEvent = Status | Event | Lost | Vanished | Gap | Missed | Stale | Current
+StreamEvent = Status | Event | Lost | Survived | Vanished | Gap | Missed | Stale | Current
 Since = datetime | timedelta | float
 
 
@@ -54,6 +56,7 @@ class EventStream:
     - `Status`: a new status in `body`. For a process, `facts` has details such as the exit code.
     - `Event`: a process changed state on one host. It has `body`, `facts` and a unique `id`.
     - `Lost`: a process was lost with its host. It has the same attributes as `Event`.
+    - `Survived`: a process that was reported as `Lost` has kept running.
     - `Vanished`: an application or a process was removed.
     - `Gap`: published messages were lost and cannot be recovered.
     - `Missed`: process events of one host were lost and cannot be recovered.
@@ -162,11 +165,11 @@ class EventStream:
             if self._filter.matches(notification, last_hosts):
                 return notification
 
-    async def history(self) -> AsyncIterator[Event | Lost | Gap | Missed]:
+    async def history(self) -> AsyncIterator[Event | Lost | Survived | Gap | Missed]:
         """Yield the past events that `since` or `cursor` requested, and then stop."""
         while self._socket is not None:
             notification = self._session.pop_notification()
-            if isinstance(notification, Event | Lost | Gap | Missed) and self._filter.matches(
+            if isinstance(notification, ProcessRecord | Gap | Missed) and self._filter.matches(
                 notification
             ):
                 yield notification

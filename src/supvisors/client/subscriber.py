@@ -46,8 +46,10 @@ from supvisors.wire.sync.outputs import (
     Lost,
     Missed,
     Notification,
+    ProcessRecord,
     Stale,
     Status,
+    Survived,
     Vanished,
 )
 from supvisors.wire.sync.watermarks import CursorError
@@ -170,8 +172,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         stop_event: when set, breaks the loop of the thread within `_Poll_timeout`.
         facts: in a synchronised client's callback about a process, details such as the exit code
             and the cause. Otherwise None.
-        event_id: in a synchronised client's `on_process_event` and `on_lost`, the unique ID of the
-            event. Otherwise None.
+        event_id: in a synchronised client's `on_process_event`, `on_lost` and `on_survived`, the
+            unique ID of the event. Otherwise None.
 
     Raises:
         CursorError: `cursor` is damaged.
@@ -365,6 +367,14 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         """
         self._print_and_log("lost", data)
 
+    def on_survived(self, data: dict[str, Any]) -> None:
+        """Print and log that a process reported as lost has kept running. Synchronised mode only.
+
+        Args:
+            data: a Process Event message with the current state of the process.
+        """
+        self._print_and_log("survived", data)
+
     def on_stale(self) -> None:
         """Print and log that `cluster` may be out of date. Synchronised mode only."""
         self._print_and_log("stale", {})
@@ -465,7 +475,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self._call_for(notification)
         self.facts = None
         self.event_id = None
-        if self._callback_errors > errors and isinstance(notification, Event | Lost | Missed):
+        if self._callback_errors > errors and isinstance(notification, ProcessRecord | Missed):
             self._hold_cursor()
 
     def _hold_cursor(self) -> None:
@@ -484,6 +494,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
                 self._call(CALLBACKS[notification.header], wire.body_as_dict(body))
             case Lost(body):
                 self._call("on_lost", wire.body_as_dict(body))
+            case Survived(body):
+                self._call("on_survived", wire.body_as_dict(body))
             case Vanished(application, process):
                 self._call("on_removed", application, process)
             case Gap(header, first, last):

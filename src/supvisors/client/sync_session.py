@@ -23,6 +23,7 @@ from supvisors.wire.sync.outputs import (
     Notification,
     Output,
     Subscribe,
+    Survived,
     Unsubscribe,
 )
 from supvisors.wire.sync.synchroniser import Synchroniser
@@ -195,7 +196,7 @@ class SyncSession:
 def _advance(cursor: DeliveredCursor, entries: Sequence[_Entry]) -> None:
     for entry in entries:
         match entry:
-            case Event() | Lost():
+            case Event() | Lost() | Survived():
                 cursor.advance(entry.id, entry.record)
             case Missed(address, boot, last=last):
                 cursor.advance((address, boot, last), None)

@@ -33,7 +33,7 @@ Source = tuple[str, str, int]
 Sources = dict[str, tuple[str, Number]]
 #: The value of a field that is omitted from the JSON.
 LEFT_OUT: Final = msgspec.UNSET
-#: Follows the address in the ID of a record about a process that was lost with its host.
+#: Follows the address in the ID of a record about a process that was lost, or has survived.
 LOST_SUFFIX: Final = "/lost"
 
 

@@ -47,6 +47,36 @@ def wait_for_marks(followers: Followers, count: int) -> None:
     )
 
 
+def check_frozen_agent(hosts: LiveCluster, followers: Followers) -> None:
+    logs = followers.received()
+    assert [log.freshness for log in logs] == [[]] * 3
+    hosts.signal_agent("alpha", signal.SIGSTOP)
+    try:
+        followers.wait(lambda: all(log.freshness == ["stale"] for log in logs), "stale")
+    finally:
+        hosts.signal_agent("alpha", signal.SIGCONT)
+    followers.wait(lambda: all(log.freshness == ["stale", "current"] for log in logs), "current")
+
+
+def check_survival(hosts: LiveCluster, followers: Followers) -> None:
+    """Freeze alpha until its process is lost, and check that it survives without an event."""
+    alpha = hosts.by_name["alpha"]
+    logs = followers.received()
+    assert [log.survivors for log in logs] == [[]] * 3
+
+    alpha.rpc().supervisor.startProcess("mark")
+    wait_for_marks(followers, RESTARTS + 2)
+    survivor = ("mark", alpha.info("mark")["pid"])
+    hosts.signal_host("alpha", signal.SIGSTOP)
+    try:
+        lost = ("mark", "host_lost")
+        followers.wait(lambda: all(log.losses.count(lost) == 2 for log in logs), "the second loss")
+    finally:
+        hosts.signal_host("alpha", signal.SIGCONT)
+    followers.wait(lambda: all(survivor in log.survivors for log in logs), "the survivor")
+    assert len(hosts.received["beta"].bodies("event", name="mark", pid=survivor[1])) == 1
+
+
 def test_clients_report_a_frozen_agent_and_resume_on_another_host(
     hosts: LiveCluster, make: Make
 ) -> None:
@@ -61,14 +91,7 @@ def test_clients_report_a_frozen_agent_and_resume_on_another_host(
         beta.stop()
         hosts.start("beta")
 
-    assert [log.freshness for log in logs] == [[]] * 3
-    hosts.signal_agent("alpha", signal.SIGSTOP)
-    try:
-        followers.wait(lambda: all(log.freshness == ["stale"] for log in logs), "stale")
-    finally:
-        hosts.signal_agent("alpha", signal.SIGCONT)
-    followers.wait(lambda: all(log.freshness == ["stale", "current"] for log in logs), "current")
-
+    check_frozen_agent(hosts, followers)
     hosts.wait_operation()
     followers.kill()
     alpha.rpc().supervisor.startProcess("mark")
@@ -85,3 +108,4 @@ def test_clients_report_a_frozen_agent_and_resume_on_another_host(
 
     hosts.start("alpha")
     followers.wait(lambda: all(len(log.missed) == 1 for log in logs), "a notice of the power cut")
+    check_survival(hosts, followers)

@@ -15,9 +15,12 @@ from typing import Any, Final
 
 import pytest
 
+from supvisors.domain.model import ProcessEvent, ProcessState
+from tests.support.client.agent_publisher import AgentPublisher
 from tests.support.live.cluster import QUICK, LiveCluster, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import PLAIN, crash, managed, programs, wait_copies
+from tests.support.ports import free_port
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.slow
@@ -44,7 +47,7 @@ def running(example: str, output: Path, *arguments: object) -> Iterator[None]:
 def query(database: Path, statement: str) -> list[tuple[Any, ...]]:
     with closing(sqlite3.connect(database)) as connection:
         tables = connection.execute("SELECT count(*) FROM sqlite_master WHERE type = 'table'")
-        return connection.execute(statement).fetchall() if tables.fetchone() == (4,) else []
+        return connection.execute(statement).fetchall() if tables.fetchone() == (5,) else []
 
 
 def wait_for_rows(database: Path, expected: list[tuple[str, str, str, str]]) -> None:
@@ -105,6 +108,21 @@ def test_panel_and_auditor_follow_a_failover(tmp_path: Path) -> None:
             wait_for_panel(panel, "GREY: no contact with the agent")
             hosts.signal_agent("beta", signal.SIGCONT)
             wait_for_panel(panel, "GREEN")
+
+
+def test_auditor_records_that_a_lost_process_has_survived(tmp_path: Path) -> None:
+    database = tmp_path / "audit.db"
+    agent = AgentPublisher(free_port(), tmp_path / "state")
+    try:
+        for number, state in enumerate((ProcessState.FATAL, ProcessState.RUNNING), 1):
+            body = ProcessEvent("shop", "web", state, True, number, 0, "alpha")
+            agent.publish(body, ("alpha/lost", "17", number))
+        with running("auditor.py", tmp_path / "auditor.txt", database, agent.port):
+            wait_for(lambda: query(database, "SELECT * FROM survived") == [(2, "alpha", WEB)])
+    finally:
+        agent.stop()
+    assert query(database, "SELECT * FROM lost_with_host") == [(1, "alpha", WEB)]
+    assert query(database, "SELECT * FROM events") == []
 
 
 def test_auditor_that_resumes_on_a_member_without_a_director_loses_nothing(tmp_path: Path) -> None:

@@ -43,6 +43,38 @@ def changes(messages: list[Any]) -> list[tuple[str, int]]:
     return [(body["address"], body["state"]) for body in bodies]
 
 
+def check_survival(both: LiveCluster, beta: Host) -> None:
+    """Freeze alpha until `mark` is lost, and check each view of its survival on beta."""
+    with beta.alice.stream("events?header=event&process=mark") as messages:
+        next(messages)
+        both.signal_host("alpha", signal.SIGSTOP)
+        try:
+            lost = until(messages, "lost", address="alpha")[-1]
+        finally:
+            both.signal_host("alpha", signal.SIGCONT)
+        (survived,) = until(messages, "survived", address="alpha", state=20)
+    assert survived["data"]["source"][:2] == lost["data"]["source"][:2]
+
+    with beta.alice.stream("events?header=event&process=mark&since=1h") as messages:
+        assert until(messages, "survived")[-1]["data"]["source"] == survived["data"]["source"]
+    items = beta.alice.get("history?header=event&process=mark").json["items"]
+    assert items[-1]["event"] == "survived"
+
+    # No incident takes it for a start.
+    incidents = beta.supervisord.rpc().supvisors.get_incidents(3600, 0, True)
+    assert "is back" in str(incidents)
+    assert survived["data"]["facts"]["reason"] not in str(incidents)
+    both.wait_operation()
+
+
+def check_loss(both: LiveCluster, beta: Host) -> None:
+    with beta.alice.stream("events?process=mark") as messages:
+        next(messages)
+        both.kill_host("alpha")
+        lost = until(messages, "lost", name="mark", address="alpha", state=200)[-1]["data"]
+    assert lost["facts"]["cause"] == "host_lost"
+
+
 def first_message_without_other_hosts(host: Host, last: str) -> Any:
     """Resume with only the latest host's event number, as if the ID had no room for the others."""
     exact = parse_id(last)
@@ -83,11 +115,8 @@ def test_stream_reports_a_frozen_agent_and_resumes_on_another_host(
     foreign = parse_id(last)._replace(place=Place("abc").after(("alpha", "other", 1), 1))
     beta.alice.get(f"events?after={foreign}").assert_error(400, "another cluster")
 
-    with beta.alice.stream("events?process=mark") as messages:
-        next(messages)
-        both.kill_host("alpha")
-        lost = until(messages, "lost", name="mark", address="alpha", state=200)[-1]["data"]
-    assert lost["facts"]["cause"] == "host_lost"
+    check_survival(both, beta)
+    check_loss(both, beta)
 
 
 def test_message_id_stays_short_and_covers_the_latest_hosts() -> None:

@@ -45,6 +45,7 @@ class FollowerLog:
         joined: how many times the follower has joined.
         freshness: `stale` or `current` for each such notification.
         losses: the process name and the cause of each process that was lost with its host.
+        survivors: the name and the PID of each lost process that has kept running.
     """
 
     ids: list[Id] = field(default_factory=list)
@@ -57,6 +58,7 @@ class FollowerLog:
     is_first: bool = True
     freshness: list[str] = field(default_factory=list)
     losses: list[tuple[str, str]] = field(default_factory=list)
+    survivors: list[tuple[str, int]] = field(default_factory=list)
 
     @property
     def numbers(self) -> list[int]:
@@ -95,14 +97,15 @@ class FollowerLog:
                 self.state.clear()
                 self.is_first = True
             case {"header": header, "body": body} | {"status": header, "body": body}:
-                if header != _CHANGES_ALWAYS:
-                    self.state[_key(header, body)] = body
+                self._take_status(header, body)
             case {"event": body, "id": [address, boot, number]}:
                 self._take_event((address, boot, number), body)
             case {"stale": True} | {"current": True}:
                 self.freshness += line
             case {"lost": body, "facts": facts}:
                 self.losses.append((body["name"], facts["cause"]))
+            case {"survived": body}:
+                self.survivors.append((body["name"], body["pid"]))
             case {"gap": [header, first, last]}:
                 self.gaps.append((header, first, last))
             case {"missed": {"address": address, "boot": boot, "first": first, "last": last}}:
@@ -112,6 +115,10 @@ class FollowerLog:
                 del self.state[(header, application, *([process] if process else []))]
             case _:
                 raise AssertionError(f"no line of a follower: {line}")
+
+    def _take_status(self, header: str, body: dict[str, Any]) -> None:
+        if header != _CHANGES_ALWAYS:
+            self.state[_key(header, body)] = body
 
     def _take_event(self, source: Id, body: Mapping[str, Any]) -> None:
         is_again = self.is_first and self.ids[-1:] == [source]

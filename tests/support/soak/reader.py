@@ -131,6 +131,9 @@ class Saver(SupvisorsEventInterface):
     def on_lost(self, data: dict[str, Any]) -> None:
         self.awake.wait()
 
+    def on_survived(self, data: dict[str, Any]) -> None:
+        self.awake.wait()
+
     def on_supvisors_status(self, data: dict[str, Any]) -> None:
         self.awake.wait()
 

@@ -24,6 +24,7 @@ from supvisors.wire.sync.outputs import (
     Stale,
     Status,
     Subscribe,
+    Survived,
     Unsubscribe,
     Vanished,
 )
@@ -61,9 +62,9 @@ def as_json(output: Output) -> Json:
         case Status(body, facts, t):
             entry = {"status": header_of(body), "body": body_as_dict(body)}
             return {**entry, "facts": facts_as_json(facts), "t": t}
-        case Event(body, source, facts, t) | Lost(body, source, facts, t):
-            happened: Json = {type(output).__name__.lower(): body_as_dict(body), "id": list(source)}
-            return {**happened, "facts": facts_as_json(facts), "t": t}
+        case Event(body, source) | Lost(body, source) | Survived(body, source):
+            happened: Json = {output.kind: body_as_dict(body), "id": list(source)}
+            return {**happened, "facts": facts_as_json(output.facts), "t": output.t}
         case Vanished(application, process):
             return {"removed": {"application": application, "process": process}}
         case Gap(header, first, last):

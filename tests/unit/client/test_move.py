@@ -22,6 +22,7 @@ from supvisors.client import (
     Missed,
     ProcessEvent,
     ProcessState,
+    Survived,
     connect,
 )
 from supvisors.client.subscriber import SupvisorsEventInterface
@@ -31,7 +32,8 @@ from tests.support.client.harness import TIMEOUT_S
 from tests.support.ports import free_port
 
 Source = tuple[str, str, int]
-Items = list[Event | Lost | Gap | Missed]
+Items = list[Event | Lost | Survived | Gap | Missed]
+SURVIVOR = ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 42, "far")
 
 
 @pytest.fixture
@@ -121,6 +123,38 @@ def test_a_lost_process_is_replayed_as_lost_and_not_as_an_event(
     _, cursor = resume(agents[0], None)
     publish(agents[0], [("far/lost", "17", 1)])
     assert [type(item) for item in resume(agents[0], cursor)[0]] == [Lost]
+
+
+def test_a_survivor_is_replayed_once_on_another_host(agents: list[AgentPublisher]) -> None:
+    _, cursor = resume(agents[0], None)
+    for agent in agents:
+        publish(agent, [("far/lost", "17", 1)])
+    _, cursor = resume(agents[0], cursor)
+    agents[1].publish(SURVIVOR, ("far/lost", "17", 2))
+    items, cursor = resume(agents[1], cursor)
+    assert [type(item) for item in items] == [Survived]
+    assert resume(agents[1], cursor)[0] == []
+
+
+def test_thread_passes_a_survivor_to_its_own_callback(
+    agents: list[AgentPublisher], context: zmq.Context[Any]
+) -> None:
+    agent = agents[0]
+    calls = queue.SimpleQueue[object]()
+
+    class Auditor(SupvisorsEventInterface):
+        def on_survived(self, data: dict[str, Any]) -> None:
+            calls.put((self.event_id, data["pid"]))
+
+    _, start = resume(agent, None)
+    auditor = Auditor(context, agent.port, logging.Logger("test"), synchronised=True, cursor=start)
+    auditor.subscribe_process_event()
+    agent.publish(SURVIVOR, ("far/lost", "17", 2))
+    auditor.start()
+    try:
+        assert calls.get(timeout=TIMEOUT_S) == (("far/lost", "17", 2), 42)
+    finally:
+        auditor.stop()
 
 
 @pytest.mark.parametrize("text", ["", "{}", '{"journal":"j","seq":-1,"high":{}}', "\udcff"])

@@ -15,14 +15,14 @@ from typing import assert_never, assert_type
 
 from supvisors.client import (
     AlarmState, AlarmStatus, CauseCode, Current, CursorError, Event, Gap, Lost, Missed,
-    ProcessEvent, ProcessFacts, Stale, Status, StreamEvent, Vanished, connect,
+    ProcessEvent, ProcessFacts, Stale, Status, StreamEvent, Survived, Vanished, connect,
 )
 
 def is_bad(item: StreamEvent) -> bool:
     match item:
         case Status(body=AlarmStatus() as alarm):
             return alarm.state is AlarmState.DOWN
-        case Event(body, facts=facts) | Lost(body, facts=facts):
+        case Event(body, facts=facts) | Lost(body, facts=facts) | Survived(body, facts=facts):
             assert_type(body, ProcessEvent)
             return (facts or ProcessFacts()).cause == CauseCode.CRASH
         case Stale() | Gap() | Missed():

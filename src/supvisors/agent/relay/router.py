@@ -28,8 +28,15 @@ from supvisors.bus import ResponseCallback
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
-from supvisors.core.protocol.messages import HostLost, PublishedEvent
-from supvisors.core.protocol.outputs import EventOutput, EventsBegin, LogEntry, Publish
+from supvisors.core.protocol.messages import PublishedEvent
+from supvisors.core.protocol.outputs import (
+    EventOutput,
+    EventsBegin,
+    LogEntry,
+    Publish,
+    PublishLoss,
+    PublishSurvival,
+)
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.position_file import PositionFile
@@ -186,10 +193,10 @@ class RelayRouter(Router):
             if source is not None and source[0] == self._address and isinstance(body, ProcessEvent):
                 self._outbox.add(source[1], PublishedEvent.of(source[2], body, output.facts))
 
-    def publish_loss(self, lost: HostLost) -> None:
-        """Publish the processes of a lost host, unless the clients get them from a director."""
+    def publish_fate(self, output: PublishLoss | PublishSurvival) -> None:
+        """Publish lost or surviving processes, unless the clients get them from a director."""
         if self._member is None:
-            super().publish_loss(lost)
+            super().publish_fate(output)
 
     def is_stale(self) -> bool:
         return self._follower is not None and not self._follower.is_current

@@ -13,8 +13,9 @@ from supvisors.api.results import ClusterBody
 from supvisors.bus import ResponseCallback
 from supvisors.core import ClusterView, Core
 from supvisors.core.protocol.messages import HostLost
-from supvisors.core.protocol.outputs import EventOutput, Publish
+from supvisors.core.protocol.outputs import EventOutput, Publish, PublishLoss, PublishSurvival
 from supvisors.domain.model import (
+    PID_STATES,
     PRESENT_STATES,
     CauseCode,
     ProcessEvent,
@@ -49,7 +50,14 @@ class Router:
         """Publish an event or status to this host's clients."""
         self._events.publish(output)
 
-    def publish_loss(self, lost: HostLost) -> None:
+    def publish_fate(self, output: PublishLoss | PublishSurvival) -> None:
+        """Publish that the processes of a host are lost, or have survived after all."""
+        if isinstance(output, PublishLoss):
+            self._publish_loss(output.lost)
+        else:
+            self._publish_survival(output)
+
+    def _publish_loss(self, lost: HostLost) -> None:
         """Publish a record for each process that was alive on a lost host.
 
         The IDs follow from the master's record alone, so they are the same on every host.
@@ -61,6 +69,24 @@ class Router:
         present = (info for info in lost.processes if info.state in PRESENT_STATES)
         for number, info in enumerate(present, 1):
             body = ProcessEvent(info.group, info.name, ProcessState.FATAL, True, now_s, 0, address)
+            self.publish(Publish(body, (address + LOST_SUFFIX, str(lost.at_ns), number), facts))
+
+    def _publish_survival(self, survival: PublishSurvival) -> None:
+        """Publish a record for each process that was reported as lost, but has kept running.
+
+        The IDs continue those of the loss in the same order, so they are the same on every host.
+        """
+        lost = survival.lost
+        address = lost.address
+        facts = ProcessFacts(reason=f"host {address} is responding again")
+        now_s = survival.at_ns // 1_000_000_000
+        survivors = {info.namespec: info for info in survival.survivors}
+        reported = [info.namespec for info in lost.processes if info.state in PRESENT_STATES]
+        for number, name in enumerate(reported, len(reported) + 1):
+            if (info := survivors.get(name)) is None:
+                continue
+            pid = info.pid if info.state in PID_STATES else 0
+            body = ProcessEvent(info.group, info.name, info.state, True, now_s, pid, address)
             self.publish(Publish(body, (address + LOST_SUFFIX, str(lost.at_ns), number), facts))
 
     def is_stale(self) -> bool:

@@ -15,13 +15,23 @@ import msgspec
 from supvisors import wire
 from supvisors.domain.model import ProcessEvent, ProcessFacts
 from supvisors.wire import WireError
-from supvisors.wire.dialect2 import LOST_SUFFIX, check_facts
-from supvisors.wire.sync.outputs import Event, Gap, Lost, Missed, Status, Vanished
+from supvisors.wire.dialect2 import check_facts
+from supvisors.wire.sync.outputs import (
+    Event,
+    Gap,
+    Lost,
+    Missed,
+    ProcessRecord,
+    Status,
+    Survived,
+    Vanished,
+    kind_of_record,
+)
 
 #: The first line of a file. Files with any other version are rejected.
 FORMAT: Final = {"supvisors_recording": 1}
 
-RecordedItem = Status | Event | Lost | Vanished | Gap | Missed
+RecordedItem = Status | ProcessRecord | Vanished | Gap | Missed
 
 
 class InvalidRecordingError(Exception):
@@ -83,8 +93,8 @@ def _as_json(item: RecordedItem) -> dict[str, Any]:
     match item:
         case Status(body, facts, t):
             return {"t": t, **_body(body, facts)}
-        case Event(body, source, facts, t) | Lost(body, source, facts, t):
-            return {"t": t, "id": source, **_body(body, facts)}
+        case Event() | Lost() | Survived():
+            return {"t": item.t, "id": item.id, **_body(item.body, item.facts)}
         case Vanished(application, process):
             return {"removed": [application, process]}
         case Gap(header, first, last):
@@ -111,6 +121,6 @@ def _parse_item(line: dict[str, Any]) -> RecordedItem:
     if line["header"] == "event":
         address, boot, number = line["id"]
         assert isinstance(body, ProcessEvent)
-        kind = Lost if str(address).endswith(LOST_SUFFIX) else Event
+        kind = kind_of_record(str(address), body)
         return kind(body, (str(address), str(boot), int(number)), facts, int(line["t"]))
     return Status(body, facts, int(line["t"]))

@@ -28,7 +28,7 @@ from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.wire import HEADERS
 from supvisors.wire.requests import TOPICS
-from supvisors.wire.sync.outputs import Event, Lost, Status, Vanished
+from supvisors.wire.sync.outputs import Event, Lost, Status, Survived, Vanished
 
 #: Playback starts after this time even if no client has subscribed.
 CLIENT_WAIT_S: Final = 3.0
@@ -160,7 +160,7 @@ def _output(entry: RecordingEntry) -> Iterator[tuple[int, Publish]]:
     match entry.item:
         case Status(body, facts):
             yield entry.at_ms, Publish(body, facts=facts)
-        case Event(body, source, facts) | Lost(body, source, facts):
+        case Event(body, source, facts) | Lost(body, source, facts) | Survived(body, source, facts):
             yield entry.at_ms, Publish(body, source, facts)
 
 

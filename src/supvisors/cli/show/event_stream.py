@@ -23,6 +23,7 @@ from supvisors.client import (
     Missed,
     Stale,
     Status,
+    Survived,
     connect,
 )
 from supvisors.client.errors import CommandError
@@ -132,6 +133,8 @@ def _show(notification: StreamEvent, emit: Emit) -> int:
             print_notice(f"process events {first} to {last} from {address} were lost")
         case Lost(body):
             print_notice(f"{namespec(body.group, body.name)} was lost with the host {body.address}")
+        case Survived(body):
+            print_notice(f"{namespec(body.group, body.name)} has survived on {body.address}")
         case Stale() | Current():
             print_freshness(notification)
         case Status() | Event():

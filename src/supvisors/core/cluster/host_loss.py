@@ -16,16 +16,17 @@ from functools import reduce
 from operator import or_
 from typing import Final
 
+from supvisors.core.clock import NS_PER_MS
 from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.protocol.messages import HostLost, HostRecovered
-from supvisors.core.protocol.outputs import AppendRecord, PublishLoss
+from supvisors.core.protocol.outputs import AppendRecord, PublishLoss, PublishSurvival
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember_loss
 from supvisors.core.state.process import Process
-from supvisors.domain.model import PRESENT_STATES, AddressState
+from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo
 
 #: The maximum number of processes in the log entry about a lost host.
 NAMES_MAX: Final = 20
@@ -62,6 +63,8 @@ class HostLosses:
         self._outbox = shared.outbox
 
         self.known: dict[str, HostLost] = {}
+        #: The records that clients have received. A later master may replace those in `known`.
+        self._published: dict[str, HostLost] = {}
         #: The hosts in `known`, those that sent their own snapshots, and those whose snapshots came
         #: from other peers.
         self._lost = NO_ADDRESSES
@@ -150,9 +153,35 @@ class HostLosses:
             self._announced -= peer.as_set
             self._outbox.emit(AppendRecord(HostRecovered(peer.name)))
 
+    def publish_survivors(
+        self, peer: Address, infos: Iterable[ProcessInfo], *, is_same_supervisord: bool
+    ) -> None:
+        """Notify clients of the processes in a host's snapshot that were wrongly reported lost."""
+        lost = self._published.pop(peer.name, None)
+        if lost is None:
+            return
+
+        reported = {info.namespec: info for info in lost.processes if info.state in PRESENT_STATES}
+        survivors = []
+        for info in infos:
+            before = reported.get(info.namespec)
+            if before is None or not info.pid or info.state not in PRESENT_STATES:
+                continue
+
+            # A process can get its old PID again after a reboot, and a record from the master's
+            # table has no PID. In both cases, the time of the last event identifies the run.
+            predates_loss = peer.to_local_ms(info.event_ns) <= lost.at_ns // NS_PER_MS
+            is_same_process = is_same_supervisord and before.pid == info.pid
+            if is_same_process or (predates_loss and before.pid in (0, info.pid)):
+                survivors.append(info)
+
+        if survivors:
+            self._outbox.emit(PublishSurvival(lost, tuple(survivors), self._clock.wall_ns))
+
     def forget(self, peer: Address) -> None:
         """Discard all loss data about a host that was removed."""
         self.known.pop(peer.name, None)
+        self._published.pop(peer.name, None)
         for claimant in self._addresses.of(self._claimants.pop(peer, NO_ADDRESSES)):
             claimant.claims.lost.pop(peer.name, None)
         self._lost -= peer.as_set
@@ -314,6 +343,7 @@ class HostLosses:
 
     def _apply(self, peer: Address, lost: HostLost) -> None:
         if not lost.left and peer.name not in self.known:
+            self._published[peer.name] = lost
             self._outbox.emit(PublishLoss(lost))
         self.known[peer.name] = lost
         self._lost |= peer.as_set

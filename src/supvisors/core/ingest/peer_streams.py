@@ -209,16 +209,15 @@ class PeerStreams:
             return
         self._merge_desired(peer, snapshot)
 
-        self._catch_up(peer, snapshot.recent)
         is_same_incarnation = peer.stream.boot == snapshot.tap_boot
-        peer.stream.boot = snapshot.tap_boot
-        peer.stream.seq = snapshot.tap_seq
-        peer.stream.has_gap = False
-        peer.stream.number = snapshot.tap_number
+        self._catch_up(peer, snapshot)
 
         self._reports.load(peer, snapshot, is_same_incarnation=is_same_incarnation)
         has_new_hosts = self._apply_hosts(peer, snapshot, leads)
         is_whole = peer not in self._paged
+        self._losses.publish_survivors(
+            peer, snapshot.processes, is_same_supervisord=is_same_incarnation
+        )
         self._changes.load(peer, snapshot.processes)
         peer.stream.loaded_incarnation = fetched.incarnation
         if is_whole:
@@ -276,16 +275,21 @@ class PeerStreams:
                     ),
                 )
 
-    def _catch_up(self, peer: Address, recent: tuple[ProcessChanged, ...]) -> None:
+    def _catch_up(self, peer: Address, snapshot: PeerSnapshot) -> None:
         """Apply the records that were missed while the peer was unreachable or its agent was down.
 
         They must continue from the last applied record. Otherwise only the snapshot shows their
-        effect.
+        effect. In both cases, the peer's stream then continues after the snapshot.
         """
-        for record in recent:
+        for record in snapshot.recent:
             is_from_peer = record.address == peer.name and record.boot == peer.stream.boot
             if is_from_peer and record.seq == peer.stream.seq + 1:
                 self._record(peer, record)
+
+        peer.stream.boot = snapshot.tap_boot
+        peer.stream.seq = snapshot.tap_seq
+        peer.stream.has_gap = False
+        peer.stream.number = snapshot.tap_number
 
     def _accepts_records(self, peer: Address, incarnation: str) -> bool:
         return peer.is_followed and incarnation == peer.stream.loaded_incarnation

@@ -25,7 +25,7 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.immutable import immutable
-from supvisors.domain.model import Body, ProcessFacts
+from supvisors.domain.model import Body, ProcessFacts, ProcessInfo
 from supvisors.domain.runs import BY_NOTHING, Instructions, ProcessCause, RunCommand
 
 LogValue = str | int | float | bool | None
@@ -54,6 +54,20 @@ class PublishLoss:
     """Notify clients of the processes that were lost with their host."""
 
     lost: HostLost
+
+
+@immutable
+class PublishSurvival:
+    """Notify clients that processes of an earlier `PublishLoss` have kept running.
+
+    Attributes:
+        survivors: the current states of those processes.
+        at_ns: when their host reported again, in POSIX ns.
+    """
+
+    lost: HostLost
+    survivors: tuple[ProcessInfo, ...]
+    at_ns: int
 
 
 @immutable
@@ -440,6 +454,7 @@ TableStreamOutput = ReadTableStream | WriteTableStream
 Output = (
     EventOutput
     | PublishLoss
+    | PublishSurvival
     | LogEntry
     | Persist
     | RosterChanged

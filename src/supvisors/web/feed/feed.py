@@ -37,7 +37,13 @@ from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import StreamFilter, now_ms
 from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
-from supvisors.wire.sync.outputs import Event, Joined, Lost, Missed, Notification, Status
+from supvisors.wire.sync.outputs import (
+    Joined,
+    Missed,
+    Notification,
+    ProcessRecord,
+    Status,
+)
 from supvisors.wire.sync.synchroniser import Synchroniser
 
 #: The agent sends a heartbeat every second. After this much silence, it is considered down.
@@ -200,7 +206,7 @@ class Feed:
     def _handle_notifications(self, notifications: Sequence[Notification]) -> None:
         journal = (self._synchroniser.position or (NO_ID,))[0]
         for each in notifications:
-            if isinstance(each, Event | Lost):
+            if isinstance(each, ProcessRecord):
                 self._advance_past(each, journal)
             elif isinstance(each, Missed):
                 self._skip_to((each.address, each.boot, each.last))
@@ -222,7 +228,7 @@ class Feed:
             self.is_joined = self._synchroniser.is_current
             self._update_summary(self.summary)
 
-    def _advance_past(self, event: Event | Lost, journal: str) -> None:
+    def _advance_past(self, event: ProcessRecord, journal: str) -> None:
         self.has_record_numbers = event.record is not None
         if event.record is not None and journal != NO_ID:
             self.ring.advance_journal(journal, event.record)

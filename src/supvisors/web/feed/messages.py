@@ -24,7 +24,18 @@ from supvisors.domain.model import (
 from supvisors.web.feed.place import PLACE_PATTERN, Place
 from supvisors.web.problems import HttpError
 from supvisors.wire import dialect1
-from supvisors.wire.sync.outputs import Current, Event, Gap, Lost, Missed, Stale, Status, Vanished
+from supvisors.wire.sync.outputs import (
+    Current,
+    Event,
+    Gap,
+    Lost,
+    Missed,
+    ProcessRecord,
+    Stale,
+    Status,
+    Survived,
+    Vanished,
+)
 
 #: A placeholder for the stream in an ID that only the journal can resume, or for a missing journal.
 NO_ID: Final = "0"
@@ -33,7 +44,7 @@ _ID: Final = re.compile(
     re.ASCII,
 )
 #: The types of the messages that the agent's journal stores.
-JOURNALED: Final = ("event", "lost")
+JOURNALED: Final = ("event", "lost", "survived")
 
 
 class StreamId(NamedTuple):
@@ -127,17 +138,21 @@ def raw_body(body: Body) -> msgspec.Raw:
 
 
 def message_of(
-    notification: Status | Event | Lost | Vanished | Gap | Missed | Stale | Current,
+    notification: Status | ProcessRecord | Vanished | Gap | Missed | Stale | Current,
     last_hosts: tuple[str, ...] = (),
 ) -> StreamMessage:
     """Convert a notification from the event port to a stream message."""
     match notification:
         case Stale() | Current():
             return StreamMessage(notification.header, b"{}")
-        case Event(body, source, facts, t) | Lost(body, source, facts, t):
-            data = {"t": t, "source": source, "body": raw_body(body), "facts": facts}
-            kind = "lost" if isinstance(notification, Lost) else "event"
-            return StreamMessage(kind, as_json(data), subject_of(body))
+        case Event(body) | Lost(body) | Survived(body):
+            data = {
+                "t": notification.t,
+                "source": notification.id,
+                "body": raw_body(body),
+                "facts": notification.facts,
+            }
+            return StreamMessage(notification.kind, as_json(data), subject_of(body))
         case Status(status, facts, t):
             data = {"t": t, "body": raw_body(status)}
             data |= {"facts": facts} if isinstance(status, ProcessStatus) else {}

@@ -16,7 +16,15 @@ from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_
 from supvisors.web.feed.place import MARGIN_MS
 from supvisors.web.problems import HttpError
 from supvisors.wire.dialect2 import Boots, Source
-from supvisors.wire.sync.outputs import Event, Gap, Lost, Missed, Notification
+from supvisors.wire.sync.outputs import (
+    Event,
+    Gap,
+    Lost,
+    Missed,
+    Notification,
+    ProcessRecord,
+    Survived,
+)
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import MOVING, Cursor
 
@@ -101,7 +109,11 @@ class JournalReplay:
             match each:
                 case Missed():
                     gaps.append(message_of(each))
-                case Event(record=int(record)) | Lost(record=int(record)):
+                case (
+                    Event(record=int(record))
+                    | Lost(record=int(record))
+                    | Survived(record=int(record))
+                ):
                     if not self._is_known(record) and not self._was_received(each):
                         yield from gaps
                         self._place = self._place.after(each.id, each.t)
@@ -116,7 +128,7 @@ class JournalReplay:
                     yield message_of(Gap("event", first, last)).at(self._advance_to(last))
         yield from gaps
 
-    def _was_received(self, event: Event | Lost) -> bool:
+    def _was_received(self, event: ProcessRecord) -> bool:
         """Return whether the place in the client's message ID covers an event."""
         is_unmarked = self._marked is not None and event.id[0] not in self._marked
         return self._place.includes(event.id) or (is_unmarked and event.t <= self._since_ms)

@@ -38,7 +38,7 @@ class _Item(TypedDict):
 
 
 class HistoryItem(_Item, total=False):
-    """A process event (`event`), lost events (`gap`) or a cluster history entry (`history`)."""
+    """A process `event`, a process that has `survived`, a `gap`, or a cluster `history` entry."""
 
     id: str
 

@@ -15,7 +15,6 @@ import msgspec
 from supvisors.domain.model import ProcessEvent
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.dialect2 import (
-    LOST_SUFFIX,
     Boots,
     Live,
     Page,
@@ -27,7 +26,14 @@ from supvisors.wire.dialect2 import (
 )
 from supvisors.wire.requests import ANY_JOURNAL
 from supvisors.wire.sync.move import Move
-from supvisors.wire.sync.outputs import Event, ForeignCursor, Gap, Lost, Missed, Output
+from supvisors.wire.sync.outputs import (
+    ForeignCursor,
+    Gap,
+    Missed,
+    Output,
+    ProcessRecord,
+    kind_of_record,
+)
 from supvisors.wire.sync.retry import RetryingRequest
 from supvisors.wire.sync.watermarks import (
     MOVING,
@@ -245,7 +251,7 @@ class EventLog:
                 Gap(PROCESS_EVENT_HEADER, self._journal_position.delivered + 1, record.seq - 1)
             )
         self._journal_position.move((journal, record.seq), record.t)
-        kind = Lost if record.id[0].endswith(LOST_SUFFIX) else Event
+        kind = kind_of_record(record.id[0], record.body)
         event = kind(record.body, record.id, record.facts, record.t, record.seq)
         return outputs + self._deliver(event)
 
@@ -329,7 +335,7 @@ class EventLog:
                 outputs += self._deliver(_event_of(message))
         return outputs
 
-    def _deliver(self, event: Event | Lost) -> list[Output]:
+    def _deliver(self, event: ProcessRecord) -> list[Output]:
         self._journal_position.mark_delivered(event.record)
         outputs: list[Output] = []
         if self._move is not None:
@@ -381,9 +387,9 @@ class EventLog:
         return [Gap(PROCESS_EVENT_HEADER, first, last)]
 
 
-def _event_of(message: Live) -> Event | Lost:
+def _event_of(message: Live) -> ProcessRecord:
     assert isinstance(message.body, ProcessEvent)
     meta = message.meta
     assert meta.id is not None
-    kind = Lost if meta.id[0].endswith(LOST_SUFFIX) else Event
+    kind = kind_of_record(meta.id[0], message.body)
     return kind(message.body, meta.id, meta.facts, meta.t, meta.record)

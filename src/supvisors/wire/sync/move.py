@@ -10,7 +10,7 @@ from __future__ import annotations
 from itertools import takewhile
 
 from supvisors.wire.dialect2 import LOST_SUFFIX, Boot, Boots, Source
-from supvisors.wire.sync.outputs import Event, Lost
+from supvisors.wire.sync.outputs import ProcessRecord
 from supvisors.wire.sync.watermarks import HighWatermarks
 
 
@@ -50,7 +50,7 @@ class Move:
         """Whether the publisher has not reached the client's place for some host."""
         return bool(self._behind)
 
-    def is_past(self, event: Event | Lost) -> bool:
+    def is_past(self, event: ProcessRecord) -> bool:
         """Return whether an event belongs to a run that precedes the cursor."""
         address, boot, _ = event.id
         if event.record is not None and event.record <= self._past.get(address, 0):

@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import ClassVar
 
-from supvisors.domain.model import Body, ProcessEvent, ProcessFacts
+from supvisors.domain.model import Body, ProcessEvent, ProcessFacts, ProcessState
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.dialect1 import header_of
+from supvisors.wire.dialect2 import LOST_SUFFIX
 from supvisors.wire.requests import REMOVED_NAME
 
 
@@ -72,6 +73,8 @@ class Event(_ProcessRecord):
         record: the record number in the publisher's journal, or None if it is unknown.
     """
 
+    kind: ClassVar[str] = "event"
+
 
 @dataclass(frozen=True, slots=True)
 class Lost(_ProcessRecord):
@@ -82,6 +85,30 @@ class Lost(_ProcessRecord):
     The attributes are those of `Event`. `body` has the lost host and the state FATAL, and `id` is
     unique and the same on every publisher.
     """
+
+    kind: ClassVar[str] = "lost"
+
+
+@dataclass(frozen=True, slots=True)
+class Survived(_ProcessRecord):
+    """A process that was reported as `Lost` has kept running, and its host is responding again.
+
+    The attributes are those of `Event`. `body` has the current state, and `id` is unique and the
+    same on every publisher.
+    """
+
+    kind: ClassVar[str] = "survived"
+
+
+#: The notifications that a journal stores.
+ProcessRecord = Event | Lost | Survived
+
+
+def kind_of_record(address: str, body: ProcessEvent) -> type[ProcessRecord]:
+    """Return the type of notification for a record whose ID has this address."""
+    if not address.endswith(LOST_SUFFIX):
+        return Event
+    return Lost if body.state is ProcessState.FATAL else Survived
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,5 +186,5 @@ class Missed:
 
 
 #: The outputs that a client passes to its user.
-Notification = Joined | Status | Event | Lost | Vanished | Gap | Missed | Stale | Current
+Notification = Joined | Status | ProcessRecord | Vanished | Gap | Missed | Stale | Current
 Output = Subscribe | Unsubscribe | ForeignCursor | Notification

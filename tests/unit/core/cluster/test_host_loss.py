@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from supvisors.core.protocol.inputs import ProbeReport
 from supvisors.core.protocol.messages import HostLost, HostRecovered, HostSets, Vote
 from supvisors.core.protocol.outputs import (
@@ -14,6 +16,7 @@ from supvisors.core.protocol.outputs import (
     ProbeTarget,
     Publish,
     PublishLoss,
+    PublishSurvival,
 )
 from supvisors.core.state.process import LostHostState
 from supvisors.domain.model import ProcessState as S
@@ -113,6 +116,62 @@ def test_snapshot_of_a_returning_host_replaces_the_states_derived_from_its_loss(
     cluster.handle_input(beta.fetched())
     assert of(AppendRecord, cluster.outputs) == [AppendRecord(HostRecovered("beta"))]
     assert (cluster.process().state, cluster.process().addresses) == (S.RUNNING, ("beta",))
+
+
+def survivors_after_return(cluster: Stage, name: str) -> list[tuple[HostLost, list[S]]]:
+    """Let a lost host send its snapshot twice; return the states of each survival's processes."""
+    peer = cluster.peers[name]
+    peer.heartbeats = True
+    cluster.seconds(1)
+    cluster.handle_input(peer.fetched())
+    cluster.handle_input(peer.fetched())
+    survivals = of(PublishSurvival, cluster.outputs)
+    return [(each.lost, [info.state for info in each.survivors]) for each in survivals]
+
+
+LATER_NS = 2 * 10**18
+
+
+@pytest.mark.parametrize(
+    ("lost_pid", "boot", "state", "pid", "event_ns", "has_survived"),
+    [
+        pytest.param(42, "b1", S.STARTING, 42, 5, True, id="unchanged"),
+        pytest.param(42, "b1", S.RUNNING, 42, LATER_NS, True, id="start completed"),
+        pytest.param(42, "b2", S.RUNNING, 42, 5, True, id="adopted by a new supervisord"),
+        pytest.param(0, "b1", S.RUNNING, 42, 5, True, id="lost without a known PID"),
+        pytest.param(0, "b1", S.RUNNING, 42, LATER_NS, False, id="started after the loss"),
+        pytest.param(42, "b1", S.RUNNING, 43, 5, False, id="restarted"),
+        pytest.param(42, "b2", S.RUNNING, 42, LATER_NS, False, id="same PID after a reboot"),
+        pytest.param(0, "b1", S.STOPPED, 0, 5, False, id="stopped"),
+    ],
+)
+def test_lost_process_has_survived_only_if_it_is_in_the_same_run(
+    *, lost_pid: int, boot: str, state: S, pid: int, event_ns: int, has_survived: bool
+) -> None:
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
+    cluster.handle_input(changed(beta, "web", S.STARTING, wall_ns=5, pid=lost_pid))
+    beta.heartbeats = False
+    cluster.seconds(6)
+    (loss,) = of(PublishLoss, cluster.outputs)
+
+    beta.tap.boot = boot
+    changed(beta, "web", state, wall_ns=event_ns, pid=pid)
+    changed(beta, "never_lost", S.RUNNING, wall_ns=5, pid=7)
+    expected = [(loss.lost, [state])] if has_survived else []
+    assert survivors_after_return(cluster, "beta") == expected
+
+
+def test_survival_refers_to_the_published_loss_even_if_a_second_record_arrives() -> None:
+    cluster = follower()
+    gamma = cluster.peers["gamma"]
+    cluster.handle_input(changed(gamma, "web", S.RUNNING, wall_ns=5, pid=42))
+    gamma.heartbeats = False
+    lost = loss_of(cluster, "gamma", heartbeat=gamma.number)
+    for record in (lost, replace(lost, at_ns=lost.at_ns + 1)):
+        cluster.handle_input(cluster.peers["beta"].got(record))
+        cluster.seconds(1)
+    assert survivors_after_return(cluster, "gamma") == [(lost, [S.RUNNING])]
 
 
 def test_follower_clears_a_loss_when_the_master_reports_the_recovery() -> None:

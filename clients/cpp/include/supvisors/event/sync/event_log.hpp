@@ -329,11 +329,15 @@ private:
         if (!watermarks_.add(*change.id)) {
             return outputs;
         }
-        if (is_loss(change.id->address)) {
-            outputs.emplace_back(Lost{std::get<ProcessEvent>(change.body), change.facts, *change.id,
-                                      change.time_ms, change.record});
-        } else {
+        const auto& body = std::get<ProcessEvent>(change.body);
+        if (!is_loss(change.id->address)) {
             outputs.emplace_back(std::move(change));
+        } else if (body.state == ProcessState::fatal) {
+            outputs.emplace_back(
+                Lost{body, change.facts, *change.id, change.time_ms, change.record});
+        } else {
+            outputs.emplace_back(
+                Survived{body, change.facts, *change.id, change.time_ms, change.record});
         }
         return outputs;
     }

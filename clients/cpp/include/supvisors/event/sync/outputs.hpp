@@ -73,6 +73,15 @@ struct Lost {
     std::optional<std::int64_t> record = std::nullopt;
 };
 
+// A process that was reported as Lost has kept running, and its host is responding again.
+struct Survived {
+    ProcessEvent body;  // has the current state
+    std::optional<Facts> facts;
+    SourceId id;
+    std::int64_t time_ms = 0;
+    std::optional<std::int64_t> record = std::nullopt;
+};
+
 // The cluster state may be out of date, because nothing has confirmed it for five seconds.
 struct Stale {};
 
@@ -102,7 +111,8 @@ struct Missed {
     std::int64_t last = 0;
 };
 
-using StreamItem = std::variant<Joined, Change, Vanished, Gap, Missed, Lost, Stale, Current>;
+using StreamItem =
+    std::variant<Joined, Change, Vanished, Gap, Missed, Lost, Survived, Stale, Current>;
 
 struct Subscribe {
     std::string topic;
@@ -116,12 +126,12 @@ struct Unsubscribe {
 struct ForeignCursor {};
 
 using Output = std::variant<Subscribe, Unsubscribe, Joined, Change, Vanished, Gap, Missed, Lost,
-                            Stale, Current, ForeignCursor>;
+                            Survived, Stale, Current, ForeignCursor>;
 using Outputs = std::vector<Output>;
 
 namespace detail {
 
-// Returns whether the address in an ID stands for the processes that were lost with a host.
+// Returns whether the address in an ID stands for the lost and surviving processes of a host.
 [[nodiscard]] inline bool is_loss(std::string_view address) {
     constexpr std::string_view suffix = "/lost";
     return address.size() >= suffix.size() &&

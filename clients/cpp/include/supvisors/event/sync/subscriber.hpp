@@ -70,6 +70,9 @@ public:
         } else if (const auto* lost = std::get_if<Lost>(&next)) {
             taken_.push_back(lost->id);
             journal_position_.advance(lost->record);
+        } else if (const auto* survived = std::get_if<Survived>(&next)) {
+            taken_.push_back(survived->id);
+            journal_position_.advance(survived->record);
         } else if (const auto* missed = std::get_if<Missed>(&next)) {
             taken_.push_back({missed->address, missed->boot, missed->last});
         }

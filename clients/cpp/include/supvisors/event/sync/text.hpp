@@ -55,7 +55,8 @@ namespace supvisors::event {
 
 // Returns one JSON object without a newline: {"joined": true}, {"status": header, "body": …,
 // "facts": …, "t": …}, {"event": body, "id": …, "facts": …, "t": …}, {"removed": …}, {"gap": […]},
-// {"missed": …}, {"lost": body, "id": …, "facts": …, "t": …}, {"stale": true} or {"current": true}.
+// {"missed": …}, {"lost": body, "id": …, "facts": …, "t": …}, the same with "survived",
+// {"stale": true} or {"current": true}.
 [[nodiscard]] inline std::string to_line(const StreamItem& item) {
     return std::visit(
         overloaded{
@@ -70,6 +71,12 @@ namespace supvisors::event {
                        ", \"id\": " + detail::json_of(lost.id) +
                        ", \"facts\": " + (lost.facts ? detail::json_of(*lost.facts) : "null") +
                        ", \"t\": " + detail::json_of(lost.time_ms) + "}";
+            },
+            [](const Survived& survived) {
+                return R"({"survived": )" + to_json(survived.body) +
+                       ", \"id\": " + detail::json_of(survived.id) + ", \"facts\": " +
+                       (survived.facts ? detail::json_of(*survived.facts) : "null") +
+                       ", \"t\": " + detail::json_of(survived.time_ms) + "}";
             },
             [](const Stale&) { return std::string(R"({"stale": true})"); },
             [](const Current&) { return std::string(R"({"current": true})"); },

@@ -24,7 +24,7 @@ final class HighWatermarks {
         known.forEach((address, list) -> runs.put(address, new ArrayList<>(list)));
     }
 
-    /** Returns whether the address in an ID stands for the processes lost with a host. */
+    /** Returns whether the address in an ID stands for a host's lost and surviving processes. */
     static boolean isLoss(String address) {
         return address.endsWith("/lost");
     }

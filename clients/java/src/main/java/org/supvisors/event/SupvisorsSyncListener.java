@@ -45,6 +45,17 @@ public interface SupvisorsSyncListener extends SupvisorsEventListener {
             SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {}
 
     /**
+     * Called when a process that was passed to {@link #onLost} has kept running, and its host is
+     * responding again.
+     *
+     * @param event the process, with its current state
+     * @param source the unique ID of this record
+     * @param facts the description of what has happened
+     */
+    default void onSurvived(
+            SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {}
+
+    /**
      * Called when published messages were lost and cannot be recovered.
      *
      * @param gap the range of lost messages

@@ -327,6 +327,9 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         private void call(SyncOutput output) {
             if (output instanceof SyncOutput.Event event && event.isLoss()) {
                 listener.onLost(event.body(), event.source(), Optional.ofNullable(event.facts()));
+            } else if (output instanceof SyncOutput.Event event && event.isSurvival()) {
+                listener.onSurvived(
+                        event.body(), event.source(), Optional.ofNullable(event.facts()));
             } else if (output instanceof SyncOutput.Event event) {
                 listener.onProcessEvent(
                         event.body(), event.source(), Optional.ofNullable(event.facts()));

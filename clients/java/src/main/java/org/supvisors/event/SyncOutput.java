@@ -48,7 +48,13 @@ sealed interface SyncOutput
             implements SyncOutput {
         /** Returns whether this is the record of a process that was lost with its host. */
         boolean isLoss() {
-            return HighWatermarks.isLoss(source.address());
+            return HighWatermarks.isLoss(source.address())
+                    && body.getProcessState() == ProcessState.FATAL;
+        }
+
+        /** Returns whether this is the record of a lost process that has kept running. */
+        boolean isSurvival() {
+            return HighWatermarks.isLoss(source.address()) && !isLoss();
         }
     }
 

@@ -33,7 +33,8 @@ final class OutputJson {
             delivered.put("facts", facts(status.facts()));
             delivered.put("t", status.timeMs());
         } else if (output instanceof SyncOutput.Event event) {
-            delivered.put(event.isLoss() ? "lost" : "event", event.body().asMap());
+            String kind = event.isSurvival() ? "survived" : "event";
+            delivered.put(event.isLoss() ? "lost" : kind, event.body().asMap());
             delivered.put("id", source(event.source()));
             delivered.put("facts", facts(event.facts()));
             delivered.put("t", event.timeMs());

@@ -138,6 +138,12 @@ public final class FollowCluster implements SupvisorsSyncListener {
     }
 
     @Override
+    public void onSurvived(
+            SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {
+        printEvent("survived", event, source, facts);
+    }
+
+    @Override
     public void onStale() {
         print(Map.of("stale", true));
     }
