@@ -37,7 +37,7 @@ def publisher() -> Iterator[Publisher]:
 
 
 def line_of(frames: Sequence[bytes]) -> str:
-    """What `supvisors events --json` prints for a message."""
+    """Return the header and the body of a message, as `supvisors events --json` prints them."""
     body = wire.decode(frames)
     message = {"header": wire.header_of(body), "body": wire.body_as_dict(body)}
     return json.dumps(message, ensure_ascii=False)

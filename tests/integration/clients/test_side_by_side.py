@@ -1,6 +1,6 @@
 """The same messages, to the clients of all languages at once: they print the same lines.
 
-`demo.jsonl` is what `supvisors events --json` printed of half a minute of `supvisors demo`:
+`demo.jsonl` has the headers and the bodies of half a minute of `supvisors demo`:
 three hosts, one of them killed and one frozen.
 """
 
@@ -25,6 +25,7 @@ from tests.support.client.lines import (
     play,
     recorded,
     vectors,
+    without_metadata,
 )
 from tests.support.live.harness import LiveHost, wait_for
 
@@ -105,5 +106,6 @@ def test_all_clients_print_the_same_lines_for_a_real_host(
         wait_for(lambda: all(starts(lines, end) for lines in printed().values()), "the last start")
         found = {name: changes(lines, begin, end) for name, lines in printed().items()}
     assert len(found["python"]) > 5 * 3
-    assert found["java"] == found["python"]
-    assert found["cpp"] == found["python"]
+    wanted = [without_metadata(line) for line in found["python"]]
+    assert found["java"] == wanted
+    assert found["cpp"] == wanted

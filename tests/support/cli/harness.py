@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import select
 import subprocess
 import sys
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Any
 
 from supvisors.cli import main
 from tests.support.forked import run_forked
+from tests.support.live.harness import wait_for
 
 #: The time limit for a command. It is generous, to allow for a busy machine.
 TIMEOUT_S = 120.0
@@ -72,6 +74,12 @@ def start(*args: str | Path, stdout: int = subprocess.PIPE) -> subprocess.Popen[
         stderr=subprocess.PIPE,
         text=True,
     )
+
+
+def wait_until_full(pipe: int) -> None:
+    """Wait until a pipe has no free page, given its reading end."""
+    with open(f"/proc/self/fd/{pipe}", "wb") as writer:
+        wait_for(lambda: not select.select([], [writer], [], 0)[1], timeout_s=TIMEOUT_S)
 
 
 def check_one_line(done: subprocess.CompletedProcess[str], status: int, *words: str) -> None:

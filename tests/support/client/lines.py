@@ -1,8 +1,8 @@
 """Sends messages over a real socket to client programs, and captures their output.
 
-`print_events` of every language prints what `supvisors events --json` prints: the same lines
-for the same messages, whatever the messages are. The publisher here sends frames as they are,
-malformed ones too.
+`print_events` of every language prints the same line for the same message: its header and its body.
+`supvisors events --json` begins its line with the same text, and adds the metadata of dialect 2.
+The publisher here sends frames as they are, malformed ones too.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def vectors() -> list[Frames]:
 
 
 def recorded(path: Path) -> list[Frames]:
-    """The frames of a recording: lines as `supvisors events --json` prints them."""
+    """The frames of a recording: lines as `print_events` prints them."""
     messages = [json.loads(line) for line in path.read_text("utf-8").splitlines()]
     return [
         (
@@ -89,6 +89,13 @@ def line_of(body: Body) -> str:
     """The line of one message."""
     message = {"header": header_of(body), "body": body_as_dict(body)}
     return json.dumps(message, ensure_ascii=False)
+
+
+def without_metadata(line: str) -> str:
+    """Return the text of a line of `supvisors events --json` up to the end of its body."""
+    start, separator, _ = line.partition('}, "t": ')
+    assert separator, line
+    return start + "}}"
 
 
 def play(

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.domain.model import ProcessState
+from supvisors.domain.model import ProcessEvent, ProcessState
 from tests.support.cli.harness import TIMEOUT_S, check_one_line, run, start
 from tests.support.client.agent_publisher import AgentPublisher
 from tests.support.client.fixtures import make_agent
@@ -107,10 +107,27 @@ def test_lost_events_are_reported_in_the_history(agent: AgentPublisher) -> None:
     agent.lose(1)
     agent.give_up()
     done = run("events", "--since", "2h", "--json", "--port", str(agent.port))
-    assert [number for _, number in events_of(done)] == [1, 2, 3, 6]
+    assert done.returncode == 0, done.stderr
+    lines = [json.loads(line) for line in done.stdout.splitlines()]
+    assert [line["header"] for line in lines] == [*["event"] * 3, "missed", "event", "missed"]
+    assert [line["body"]["now"] for line in lines if line["header"] == "event"] == [1, 2, 3, 6]
+    assert lines[3]["body"] == {"address": "alpha", "boot": "b1", "first": 4, "last": 5}
     first, second = done.stderr.splitlines()
     assert_mentions(first, "events 4 to 5 ", "alpha", "lost")
     assert_mentions(second, "event 7 ", "alpha", "lost")
+
+
+def test_lost_and_surviving_processes_are_json_lines(make_agent: MakeAgent) -> None:
+    agent = make_agent()
+    for number, state in enumerate((ProcessState.FATAL, RUNNING), 1):
+        body = ProcessEvent("web", "nginx", state, True, 1, 0, "beta")
+        agent.publish(body, ("beta/lost", "17", number))
+    done = run("events", "--since", "2h", "--json", "--port", str(agent.port))
+    lines = map(json.loads, done.stdout.splitlines())
+    assert [(line["header"], line["body"]["state"], line["source"]) for line in lines] == [
+        ("lost", 200, ["beta/lost", "17", 1]),
+        ("survived", 20, ["beta/lost", "17", 2]),
+    ]
 
 
 def test_lost_events_are_reported_in_the_live_stream(agent: AgentPublisher) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import pty
@@ -10,24 +9,31 @@ import select
 import signal
 import socket
 import subprocess
-import sys
-import termios
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from supvisors.cli.remote.reachability import HINT_DELAY_S
-from supvisors.domain.model import Body, ProcessEvent
+from supvisors.domain.model import Body, ProcessEvent, ProcessFacts
 from supvisors.publisher import HOST, port
 from supvisors.publisher.request_queue import PendingRequest
 from supvisors.wire import HEADERS, body_as_dict
 from supvisors.wire.requests import TOPICS, SnapshotRequest
-from tests.support.cli.harness import BASE, TIMEOUT_S, check_one_line, run, start, write
+from tests.support.cli.harness import (
+    BASE,
+    TIMEOUT_S,
+    check_one_line,
+    run,
+    start,
+    wait_until_full,
+    write,
+)
 from tests.support.client.agent_publisher import AgentPublisher
 from tests.support.client.harness import BODIES
 from tests.support.ports import free_port
@@ -102,8 +108,12 @@ def test_json_output_has_one_object_per_line(publisher: Publisher) -> None:
     with listening(publisher, "--json", "--count", "7") as process:
         publish_all(publisher)
         lines, stderr = wait_for_exit(process)
+    facts = asdict(ProcessFacts())
+    details = {"event": {"source": ["alpha", "b1", 1], "facts": facts}, "process": {"facts": facts}}
+    now_ms = pytest.approx(time.time() * 1000, abs=TIMEOUT_S * 1000)
     assert [json.loads(line) for line in lines] == [
-        {"header": header, "body": body_as_dict(body)} for header, body in BODIES.items()
+        {"header": header, "body": body_as_dict(body), "t": now_ms, **details.get(header, {})}
+        for header, body in BODIES.items()
     ]
     assert [list(json.loads(line)["body"]) for line in lines] == [
         list(body_as_dict(body)) for body in BODIES.values()
@@ -284,18 +294,6 @@ def test_exits_quietly_when_the_output_pipe_is_closed_during_a_write(
         assert process.wait(TIMEOUT_S) == 0
         assert process.stderr is not None
         assert process.stderr.read() == ""
-
-
-def wait_until_full(pipe: int) -> None:
-    """Wait until a pipe is too full to accept another line."""
-    capacity_bytes = fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)
-    ends_at = time.monotonic() + TIMEOUT_S
-    pause = threading.Event()
-    waiting = bytearray(4)
-    while int.from_bytes(waiting, sys.byteorder) < capacity_bytes - 4096:
-        assert time.monotonic() < ends_at
-        pause.wait(0.01)
-        fcntl.ioctl(pipe, termios.FIONREAD, waiting)
 
 
 def test_the_port_comes_from_the_configuration(publisher: Publisher, tmp_path: Path) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Annotated
@@ -26,7 +25,9 @@ from supvisors.cli.setup.event_port import (
     curve_keys_of,
 )
 from supvisors.cli.show.console import EventConsole
+from supvisors.cli.show.cursor_file import CursorFile
 from supvisors.cli.show.event_stream import Emit, EventQuery, show_events
+from supvisors.cli.show.json_lines import print_json
 from supvisors.cli.show.show import clock_text, line
 from supvisors.cli.show.streaming import (
     AddressOption,
@@ -38,9 +39,8 @@ from supvisors.cli.show.streaming import (
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
-from supvisors.text.plain_text import json_text
 from supvisors.utils import PROCESS_EVENT_HEADER
-from supvisors.wire import HEADERS, body_as_dict, header_of
+from supvisors.wire import HEADERS
 from supvisors.wire.sync.outputs import Event, Status
 
 
@@ -67,8 +67,19 @@ def events(
     server_key: ServerKeyOption = None,
     key: KeyOption = None,
     as_json: Annotated[
-        bool, typer.Option("--json", help='Print one {"header": ..., "body": ...} per line.')
+        bool,
+        typer.Option(
+            "--json", help="Print one JSON object per line, with header, body, time and details."
+        ),
     ] = False,
+    cursor_file: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE",
+            help="Save the position in this file, and continue from it at the next start. "
+            "A saved position replaces the time of --since.",
+        ),
+    ] = None,
     count: Annotated[
         int | None, typer.Option(metavar="N", min=1, help="Exit after N events.")
     ] = None,
@@ -88,7 +99,8 @@ def events(
     on one host, 'process' for its combined state on all hosts, and 'application' for its
     application. 'address' reports the state of a host, 'supvisors' the state of the cluster,
     'health' the result of a process's health checks on one host, and 'alarm' the failure or
-    recovery of an application. Lost events are reported on standard error.
+    recovery of an application. Lost events are reported on standard error, and with --json also
+    as lines of the output.
 
     \b
       supvisors events                       all events, until Ctrl-C
@@ -112,12 +124,18 @@ def events(
             with suppress(CommandError):  # the event port needs no configuration file
                 process = _with_namespecs(process, conf)
 
+    start = None if since is None else as_since(since)
+    saved = None if cursor_file is None else _open_cursor_file(cursor_file, chosen)
+    if saved is not None and saved.cursor is not None:
+        start = None
+
     query = EventQuery(
         host=host,
         port=port or configured_event_port(conf),
         curve=curve_keys_of(server_key, key),
         headers=chosen if since is None else _headers_for_since(chosen, follow=follow),
-        since=None if since is None else as_since(since),
+        since=start,
+        cursor_file=saved,
         application=application,
         process=process,
         address=address,
@@ -127,7 +145,9 @@ def events(
     )
 
     if as_json:
-        return show_events(query, _print_json)
+        return show_events(query, print_json, emit_notice=print_json)
+    if saved is not None:
+        return show_events(query, _past_line_printer())
     if query.since is None:
         return show_events(query, _line_printer())
 
@@ -155,12 +175,13 @@ def _parse_headers(headers: Sequence[str]) -> tuple[str, ...]:
     return tuple(headers or HEADERS)
 
 
-def _print_json(notification: Status | Event) -> None:
-    body = notification.body
-    message = {"header": header_of(body), "body": body_as_dict(body)}
-    # JSON is always UTF-8, regardless of the locale.
-    sys.stdout.buffer.write(json_text(message).encode() + b"\n")
-    sys.stdout.buffer.flush()
+def _open_cursor_file(path: str, headers: tuple[str, ...]) -> CursorFile:
+    if PROCESS_EVENT_HEADER not in headers:
+        raise typer.BadParameter(
+            f"--cursor-file resumes only '{PROCESS_EVENT_HEADER}' messages. Hint: add "
+            f"'{PROCESS_EVENT_HEADER}' to the kinds of event to show"
+        )
+    return CursorFile(path)
 
 
 def _line_printer() -> Emit:

@@ -1,7 +1,7 @@
 // Formats events as JSON.
 //
 // to_json formats a body, and decoding its result gives the same value again. to_line returns
-// exactly the line that `supvisors events --json` prints.
+// a line with the keys "header" and "body", as they appear in `supvisors events --json`.
 
 #pragma once
 

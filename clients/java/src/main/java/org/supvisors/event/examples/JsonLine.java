@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.Map;
 import org.supvisors.event.SupvisorsMessage;
 
-/** Writes a message as {@code supvisors events --json} does. */
+/** Writes the header and the body of a message as {@code supvisors events --json} does. */
 final class JsonLine {
     private final StringBuilder line = new StringBuilder();
 

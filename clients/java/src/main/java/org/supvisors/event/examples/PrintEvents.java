@@ -18,7 +18,7 @@ import org.supvisors.event.WireException;
 import org.zeromq.ZMQ;
 
 /**
- * Prints every event as one line of JSON, like {@code supvisors events --json}, until you press
+ * Prints the header and the body of every event as one line of JSON, until you press
  * Ctrl-C.
  */
 public final class PrintEvents implements SupvisorsEventListener {
