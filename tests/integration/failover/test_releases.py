@@ -127,6 +127,7 @@ class Shop:
             curve=None,
             headers=("event",),
             since=timedelta(hours=1),
+            cursor_file=None,
             application=None,
             process=None,
             address=None,

@@ -109,7 +109,10 @@ def test_json_output_has_one_object_per_line(publisher: Publisher) -> None:
         publish_all(publisher)
         lines, stderr = wait_for_exit(process)
     facts = asdict(ProcessFacts())
-    details = {"event": {"source": ["alpha", "b1", 1], "facts": facts}, "process": {"facts": facts}}
+    details: dict[str, dict[str, object]] = {
+        "event": {"source": ["alpha", "b1", 1], "facts": facts},
+        "process": {"facts": facts},
+    }
     now_ms = pytest.approx(time.time() * 1000, abs=TIMEOUT_S * 1000)
     assert [json.loads(line) for line in lines] == [
         {"header": header, "body": body_as_dict(body), "t": now_ms, **details.get(header, {})}

@@ -54,14 +54,11 @@ def _incidents(
     *,
     with_entries: bool,
 ) -> list[IncidentBody]:
-    # Only the child process imports these, so they take none of the agent's memory.
+    # Only the child process imports this, so it takes none of the agent's memory.
     from supvisors.journal.incidents import Entry, find_incidents
-    from supvisors.wire.sync.outputs import Survived, kind_of_record
 
     records = events.decode()
-    # A process that has survived a partition would otherwise look like one that was started again.
-    changes = (each for each in records if kind_of_record(each.id[0], each.body) is not Survived)
-    entries = [*map(Entry.of_history, context.history(since_ms)), *map(Entry.of_event, changes)]
+    entries = [*map(Entry.of_history, context.history(since_ms)), *map(Entry.of_event, records)]
     down_now = context.down_now
     complete_ms = _complete_ms(records, is_truncated=events.is_truncated)
 
