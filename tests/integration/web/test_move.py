@@ -59,11 +59,6 @@ def check_survival(both: LiveCluster, beta: Host) -> None:
         assert until(messages, "survived")[-1]["data"]["source"] == survived["data"]["source"]
     items = beta.alice.get("history?header=event&process=mark").json["items"]
     assert items[-1]["event"] == "survived"
-
-    # No incident takes it for a start.
-    incidents = beta.supervisord.rpc().supvisors.get_incidents(3600, 0, True)
-    assert "is back" in str(incidents)
-    assert survived["data"]["facts"]["reason"] not in str(incidents)
     both.wait_operation()
 
 

@@ -10,7 +10,9 @@ from typing import Any
 
 import pytest
 
+from supvisors.domain.model import ProcessEvent, ProcessState
 from supvisors.journal.incidents import Entry, find_incidents
+from supvisors.wire.dialect2 import RecordMessage
 
 
 def entry(at_s: float, kind: str, who: str, **fields: Any) -> Entry:
@@ -100,6 +102,13 @@ def test_nothing_is_concluded_from_missing_entries() -> None:
     assert story(entry(10, "loss", "beta", code="host_lost"), *rest) == [
         "beta was declared lost; shop moved to gamma"
     ]
+
+
+def test_copy_that_survives_during_its_failover_does_not_hide_the_move() -> None:
+    body = ProcessEvent("shop", "db", ProcessState.RUNNING, True, 10, 42, "beta")
+    survival = Entry.of_events([RecordMessage(2, 10_500, ("beta/lost", "17", 2), None, body)])
+    (text,) = story(host(10, "beta"), lost(10), *survival, MOVE)
+    assert "moved to gamma" in text
 
 
 def test_overlapping_losses_keep_their_own_moves_and_share_the_whole_outage() -> None:

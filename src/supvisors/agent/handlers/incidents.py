@@ -58,7 +58,7 @@ def _incidents(
     from supvisors.journal.incidents import Entry, find_incidents
 
     records = events.decode()
-    entries = [*map(Entry.of_history, context.history(since_ms)), *map(Entry.of_event, records)]
+    entries = [*map(Entry.of_history, context.history(since_ms)), *Entry.of_events(records)]
     down_now = context.down_now
     complete_ms = _complete_ms(records, is_truncated=events.is_truncated)
 

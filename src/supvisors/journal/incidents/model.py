@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -13,6 +13,7 @@ from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.journal.records import CRASH_KIND, HistoryEntry
 from supvisors.journal.system_history import FETCHED_AFTER_MS
 from supvisors.wire.dialect2 import RecordMessage
+from supvisors.wire.sync.outputs import Survived, kind_of_record
 
 #: Hosts report independently, so an effect can be recorded this long before its cause.
 EARLY_MS: Final = 1000
@@ -72,6 +73,18 @@ class Entry:
             is_failure=entry.is_failure,
             id=entry_id,
         )
+
+    @classmethod
+    def of_events(cls, records: Iterable[RecordMessage]) -> list[Entry]:
+        """Convert the records of a journal, except those of surviving processes.
+
+        A copy that returns while its replacement is starting would otherwise hide that move.
+        """
+        return [
+            cls.of_event(record)
+            for record in records
+            if kind_of_record(record.id[0], record.body) is not Survived
+        ]
 
     @classmethod
     def of_event(cls, record: RecordMessage) -> Entry:
