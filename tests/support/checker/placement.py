@@ -36,10 +36,18 @@ def _repeats_manual_start(cluster: HistoryView, slot: Slot, run: Run) -> bool:
 
 
 def _finishes_during_shutdown(cluster: HistoryView, slot: Slot, run: Run, at_s: float) -> bool:
-    """Return whether a run is a busy, optional worker that its host's shutdown is stopping."""
+    """Return whether a run is a busy, optional worker that is stopping during a shutdown."""
     is_slow = slot.section.stop_wait_s > cluster.deadlines.stop_timeout_s
     is_optional = slot.rule.has_failover and not (slot.rule.required or slot.rule.wait_exit)
-    return is_slow and is_optional and run.ending is Ending.SHUT_DOWN and run.stopping_s <= at_s
+    if not (is_slow and is_optional and run.stopping_s <= at_s):
+        return False
+
+    # Its stop may have begun for another reason, before the shutdown.
+    neighbours = (each for other in cluster.slots for each in other.runs if each.host == run.host)
+    return any(
+        each.ending is Ending.SHUT_DOWN and run.start_s <= each.stopping_s <= at_s
+        for each in neighbours
+    )
 
 
 def _check_home(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
