@@ -195,7 +195,15 @@ def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Ca
 
     # For a command, LOCAL means the host that it names, or else the one at which it was given.
     if cause.kind in START_REQUESTS:
-        return cause.address or cause.issued_at
+        named = cause.address or cause.issued_at
+        if run is None or run.cause != cause or not application.rule.is_colocated:
+            return named
+
+        # A dashboard that never starts is retried for that command for ever. It must not hold its
+        # application on that host when the others have to leave.
+        has_moved = run.round < application.record.round or run.address != named
+        host = cluster.host(named)
+        return "" if has_moved or host.is_gone or host.is_shutting_down else named
 
     # After a failure, it means the previous host, unless the program's application has moved.
     if run is None or cause.kind not in _RECOVERIES:

@@ -35,6 +35,22 @@ def test_side_program_is_retried_in_place_and_only_degrades_its_application() ->
     assert shop.health is HealthLevel.DEGRADED
 
 
+@pytest.mark.parametrize("fault", ["host is lost", "host is drained"])
+def test_side_program_that_never_started_does_not_keep_a_local_restart_in_force(fault: str) -> None:
+    shop = Shop("web redis worker", REQUIRED_WEB).started()
+    shop.breaks("worker")
+    shop.ask_master("restart_application", "shop", strategy="LOCAL", address="beta")
+    shop.run_for(10)
+    (home,) = shop.where("shop:web")
+
+    if fault == "host is lost":
+        shop.lose(home)
+    else:
+        shop.ask_master("drain", home)
+    shop.run_for(10)
+    assert shop.where("shop:web") == shop.where("shop:redis") not in ((), (home,))
+
+
 def test_application_moves_if_only_its_address_still_works() -> None:
     shop = Shop("web ip").started()
     shop.breaks("web", "beta")
