@@ -30,7 +30,7 @@ from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, Addres
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import in_order, reports_on
 from supvisors.core.view import ClusterView, Intent, LeaseState, ReachableDirector, Statuses
-from supvisors.domain.model import AddressState, AddressStatus, HealthLevel
+from supvisors.domain.model import AddressState, AddressStatus
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ENDED_RUNS_MAX
 
@@ -438,7 +438,8 @@ class SelfReport:
         findings += diagnosis.dead_supervisords(self._absences.is_absent)
 
         # A host whose supervisord is only stalled is not down, because its programs still run.
-        down_hosts = {each.host for each in findings if each.impact is HealthLevel.DEGRADED}
+        # The programs of a host that is joining again stay lost until its process list arrives.
+        down_hosts = {each.host for each in findings if each.host}
         findings += stalled_supervisords(self._addresses)
 
         # A member does not have the assignments.

@@ -240,6 +240,23 @@ def test_outage_lasts_until_the_process_is_ready_on_its_new_host(
     assert levels(agreed(cluster)) == ("Degraded", "Healthy")
 
 
+def test_programs_of_a_lost_host_stay_one_problem_while_it_joins_again() -> None:
+    names = ["backup:backup", "camera:camera"]
+    cluster = ManagedCluster({}, plain=names, only=dict.fromkeys(names, ("gamma",)))
+    for name in names:
+        cluster.report_states(name, "gamma", S.STARTING, S.RUNNING)
+    cluster.lose("gamma")
+
+    # Its heartbeats arrive before its process list.
+    cluster.peers["gamma"].heartbeats = True
+    cluster.seconds(1)
+
+    problems = fields_of(cluster.core)["problems"]
+    assert [(each["id"], each["applications"]) for each in problems] == [
+        ("host_joining:gamma", ["backup", "camera"])
+    ]
+
+
 def test_host_that_the_masters_probe_finds_dead_is_down_until_marked_as_switched_off() -> None:
     """Only the master knows the result of the probe, and all hosts must show the same."""
     cluster = ManagedCluster({DB: MOVING})
