@@ -147,7 +147,7 @@ class ProcessDiagnosis:
 
         Args:
             commands: the operators' commands that still apply.
-            down_hosts: the hosts that are down, except those marked as switched off.
+            down_hosts: the hosts that are down or still joining, except those marked as off.
         """
         serving = cache(self._serving_pools)
         found = [self._with_impact(e, serving) for e in self._of_suspects(commands, down_hosts)]
@@ -161,9 +161,11 @@ class ProcessDiagnosis:
         found += sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
         unready = (*self._interrupted(serving), *self._recovering())
         recovering = {each.subject: self._with_impact(each, serving) for each in unready}
-        explained = {each.subject for each in found}
+
+        # That a process has left a lost host does not explain why it is not ready on the new one.
+        explained = {each.subject for each in found if not each.has_moved}
         for finding in found:
-            recovery = recovering.get(finding.subject)
+            recovery = None if finding.has_moved else recovering.get(finding.subject)
             is_down = recovery is not None and recovery.impact is HealthLevel.DOWN
             yield finding._replace(impact=HealthLevel.DOWN) if is_down else finding
         yield from (recovering[subject] for subject in sorted(recovering.keys() - explained))
