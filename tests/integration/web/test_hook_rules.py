@@ -211,8 +211,12 @@ def test_notifications_above_the_rate_limit_are_merged_into_one_summary() -> Non
 
 
 def test_the_rate_limit_keeps_the_latest_message_of_each_alert() -> None:
-    *_, summary, last_of_a = tried(settings(rate="2/s"), 6, alerts="aaaa")
-    assert (summary[1], last_of_a[0]) == (3, "3")
+    *_, last_of_a, summary = tried(settings(rate="2/s"), 6, alerts="aaaa")
+    assert (last_of_a, summary[1]) == (("3", 2, 0), 2)
+
+
+def test_the_rate_limit_sends_a_pager_no_summary_of_alerts() -> None:
+    assert tried(settings(rate="2/s"), 6, alerts="ababab")[2:] == [("4", 2, 0), ("5", 2, 0)]
 
 
 def test_dropped_notifications_are_counted_in_the_next_message() -> None:

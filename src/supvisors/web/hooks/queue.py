@@ -156,16 +156,26 @@ class HookQueue:
         self._sent_s.append(time.monotonic())
 
     def _combine_waiting(self) -> None:
-        """Replace the waiting messages with a summary, except for the latest one of each alert.
+        """Keep only the latest message of each alert, and replace all others with a summary.
 
-        A receiver can neither open nor close an incident from a summary.
+        A receiver can neither open nor close an incident from a summary, and a pager would open a
+        new one for it. The latest message of an alert therefore counts its predecessors itself.
         """
         waiting = self.backlog.waiting
-        kept = {each.alert: index for index, each in enumerate(waiting) if each.alert}
-        others = [each for index, each in enumerate(waiting) if kept.get(each.alert) != index]
-        if len(others) > 1 and others[0] is waiting[0]:
-            waiting[:] = [summary_of(others), *(waiting[index] for index in sorted(kept.values()))]
-            self._changed()
+        latest: dict[str, Notification] = {}
+        for each in (each for each in waiting if each.alert):
+            earlier = latest.pop(each.alert, None)
+            count = each.count + (earlier.count if earlier else 0)
+            latest[each.alert] = msgspec.structs.replace(each, count=count)
+
+        others = [each for each in waiting if not each.alert]
+        if len(others) > 1:
+            others = [summary_of(others)]
+
+        # Alerts come first if one has waited longest, so that a flood of events cannot starve them.
+        alerts = list(latest.values())
+        waiting[:] = alerts + others if waiting[0].alert else others + alerts
+        self._changed()
 
     async def _send(self, notification: Notification) -> None:
         pause_s = 0
