@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.release.drill.observer import status_of
-from tests.release.package.test_tutorial import TUTORIAL, deploy_shop, hosts_running
 from tests.support.debian.hosts import MARKS, Host
 from tests.support.debian.pages import follow_guide, run_page, sections, steps, three_empty_hosts
+from tests.support.debian.tutorial import TUTORIAL, deploy_shop, hosts_running
 from tests.support.live.harness import wait_for
 from tests.support.live.netns import NETWORK
 from tests.support.tree import ROOT

@@ -16,18 +16,13 @@ from tests.support.debian.pages import (
     steps,
     three_empty_hosts,
 )
+from tests.support.debian.tutorial import TUTORIAL, deploy_shop, hosts_running
 from tests.support.live.harness import wait_for
 from tests.support.live.netns import NETWORK
-from tests.support.tree import ROOT
 
 pytestmark = MARKS
 
-TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text().replace("192.0.2", NETWORK)
 TIME_MAX_S = 600
-
-
-def hosts_running(hosts: Mapping[str, Host], command: str) -> list[str]:
-    return [name for name, host in hosts.items() if not host.attempt(f"pgrep -xf '{command}'")[0]]
 
 
 def assert_failover_after_power_failure(hosts: Mapping[str, Host]) -> None:
@@ -37,13 +32,6 @@ def assert_failover_after_power_failure(hosts: Mapping[str, Host]) -> None:
     hosts["alpha"].power_off()
     wait_for(lambda: example_host(survivors), "the failover", every_s=0.5)
     print(f"The application answered {time.monotonic() - began_s:.0f} s after a power failure.")
-
-
-def deploy_shop(alpha: Host, section: str) -> None:
-    for file in "examples/shop.conf", "examples/shop.py":
-        alpha.write(file, (ROOT / file).read_text().replace("192.0.2", NETWORK))
-    run_page(alpha, section)
-    assert "warning" not in alpha.run("supvisors check")
 
 
 def assert_shop_stays_on_alpha_when_beta_returns(hosts: Mapping[str, Host]) -> None:
