@@ -91,7 +91,7 @@ def test_start_directly_after_supervisorctl_update_waits_for_the_rules(
     shop = group + members.replace("failover = spread\n", "")
     write(hosts, program("web") + shop + program("bad", "loading = x"), "beta")
     hosts.by_name["beta"].ctl("update")
-    rpc = hosts.by_name["alpha"].rpc().supvisors
+    rpc = hosts.by_name["beta"].rpc().supvisors
 
     rpc.start_programs("shop")
     with pytest.raises(Fault) as raised:

@@ -104,7 +104,7 @@ def test_autostart_false_starts_only_by_command(tmp_path: Path) -> None:
         return (
             group("shop", "web, db, demo, restore, broken, long, tool")
             + program("web", "startsecs = 0\nrequires = :db")
-            + program("db", "startsecs = 0\nautostart = false")
+            + program("db", "startsecs = 0\nautostart = false\nwait_exit = false")
             + program("demo", "startsecs = 0\nautostart = false\nautorestart = true")
             + program("restore", "autostart = false", "true")
             + program("broken", "autostart = false\nstartretries = 0", "false")
@@ -177,7 +177,8 @@ def test_a_required_one_shot_program_must_state_wait_exit(tmp_path: Path) -> Non
 def test_an_ignored_option_blocks_an_update_but_no_service(tmp_path: Path) -> None:
     def shop(options: str, group_options: str = "") -> str:
         own = group("shop", "web, redis", f"failover = together\n{group_options}")
-        return own + program("web", f"startsecs = 0\n{options}") + program("redis")
+        redis = program("redis", "startsecs = 0\nwait_exit = false")
+        return own + program("web", f"startsecs = 0\n{options}") + redis
 
     mistakes = shop("requires = :redis, :reddis, redis", "readiness = tcp=1")
     with managed(tmp_path, "<root/>", OPTIONS, mistakes) as hosts:

@@ -17,6 +17,7 @@ from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.agent.handlers import (
     COMMANDS,
+    Checked,
     CommandContext,
     CommandRejectedError,
     Computation,
@@ -224,6 +225,10 @@ class XmlRpc(FuzzTarget):
             if isinstance(result, Survey):
                 responses = {host: self.rng.choice(TEXTS) for host in result.queries}
                 result = result.proceed(context, responses, {})
+            result = result.work() if isinstance(result, Computation) else result
+            if isinstance(result, Checked):
+                result.check()
+                result = result.command
         except CommandRejectedError as refused:
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"
