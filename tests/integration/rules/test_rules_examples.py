@@ -178,7 +178,11 @@ class Example:
                 check = self.rules.process(group, name).readiness
                 output = check.target if check and check.kind is CheckKind.LOG else ""
                 lines += [f"command = sh -c 'echo {output} && exec sleep {seconds}'"]
-                lines += ["startsecs = 0", "autostart = false", "autorestart = false"]
+                lines += ["startsecs = 0", "autostart = false"]
+
+                # A server that another program requires must not look like a one-shot program.
+                is_required = self.rules.process(group, name).lacks_wait_exit
+                lines += [f"autorestart = {str(is_required).lower()}"]
         return "\n".join(lines)
 
     def cluster(self, directory: Path) -> AbstractContextManager[LiveCluster]:

@@ -94,9 +94,16 @@ def test_a_spawn_error_still_names_its_cause(servers: tuple[Host, Any]) -> None:
 
 def test_the_report_of_an_update_does_not_contain_the_secret(servers: tuple[Host, Any]) -> None:
     host, _ = servers
-    section = f"\n[program:added]\ncommand = {BROKEN_COMMANDS['variable']}\nstartretries = 0\n"
-    host.supervisord.conf.write_text(host.supervisord.conf.read_text() + section)
+    conf = host.supervisord.conf
+    text = f"{conf.read_text()}\n[program:added]\nstartretries = 0\ncommand = "
     rpc = host.supervisord.rpc().supvisors
+
+    conf.write_text(f"{text}{BROKEN_COMMANDS['variable']}\n")
+    with pytest.raises(Fault, match="nothing was updated") as refused:
+        rpc.begin_deployment()
+    assert SECRET not in refused.value.faultString
+
+    conf.write_text(f"{text}false --password {SECRET}\n")
     digests = rpc.reread_configuration("alpha")["definitions"]["added"]
     rpc.begin_deployment()
     wait_for(lambda: rpc.get_deployment()["has_ended"])

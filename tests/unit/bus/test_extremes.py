@@ -68,6 +68,7 @@ from supvisors.core.protocol.records import (
     Cause,
     CauseKind,
     ClusterRecord,
+    Departure,
     Deployment,
     DesiredState,
     Director,
@@ -177,7 +178,11 @@ def table_messages() -> list[TableMessage]:
     rival = Vote(2, NAME, BOOT)
     version = Version(2, 1, NAME, BOOT)
     records = (
-        Assignment("shop:web", "", RunRecord(NAME, "tap-1", 1, next_self_fence_s=10)),
+        Assignment(
+            "shop:web",
+            "",
+            RunRecord(NAME, "tap-1", 1, next_self_fence_s=10, departure=Departure(NAME, 1)),
+        ),
         ApplicationRecord("shop", jobs=(JobRecord("shop:report"),)),
         ClusterRecord(),
         RulesRecord(1),

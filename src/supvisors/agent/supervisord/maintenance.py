@@ -223,8 +223,10 @@ async def _run(*command: str) -> tuple[bytes, bytes]:
     try:
         return await asyncio.wait_for(process.communicate(), _CHECK_TIMEOUT_S)
     finally:
-        with contextlib.suppress(ProcessLookupError):
+        # Its pipes are closed when it has exited, which a file system that hangs can prevent.
+        with contextlib.suppress(ProcessLookupError, TimeoutError):
             process.kill()
+            await asyncio.wait_for(process.wait(), _CHECK_TIMEOUT_S)
 
 
 def _result(body: object) -> DoneFrame:
