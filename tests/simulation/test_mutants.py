@@ -79,7 +79,7 @@ MUTANTS: Final = {
     ),
     "answers-early": Mutant(mutants.AnswersEarly, "commands/false-success", ("mesh", 2)),
     "always-reports-failure": Mutant(
-        mutants.with_outputs(mutants.fail_every_response), "commands/false-failure", ("nats", 9)
+        mutants.with_outputs(mutants.fail_every_response), "commands/false-failure", ("mesh", 29)
     ),
     "never-responds": Mutant(
         mutants.dropping(mutants.is_response), "commands/unanswered", ("mesh", 2)
