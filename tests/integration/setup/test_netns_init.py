@@ -189,9 +189,9 @@ def test_leave_refuses_while_the_host_would_start_a_second_copy(hosts: Hosts) ->
     database = hosts.by_name["beta"].directory / "conf.d/db.conf"
     database.write_text("[program:db]\ncommand = sleep 1000\nfailover = together\n")
 
-    refusal = hosts.attempt("beta", "cluster", "leave")
-    assert refusal.returncode == 1
-    assert_mentions(refusal.stderr, "second copy of db", str(database), "--force")
+    rejection = hosts.attempt("beta", "cluster", "leave")
+    assert rejection.returncode == 1
+    assert_mentions(rejection.stderr, "second copy of db", str(database), "--force")
     assert len(hosts.status("alpha")["addresses"]) == 2
 
     database.write_text(f"{database.read_text()}autostart = false\n")

@@ -1,4 +1,4 @@
-"""The guide "Go back to plain Supervisor" works word for word on the tutorial's cluster."""
+"""The guide "Go back to plain Supervisor" works as written on the tutorial's cluster."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ def test_each_command_meets_the_three_expectations(failover: str, condition: str
 
 @pytest.mark.parametrize("failover", FAILOVERS)
 def test_good_update_succeeds_on_a_nearly_full_host(failover: str) -> None:
-    """A needless refusal changes nothing, so it would meet the three expectations."""
+    """A needless rejection changes nothing, so it would meet the three expectations."""
     ((_, outcome),) = run_cells([Cell(failover, "host-nearly-full", "good-update")])
 
     assert outcome.error == ""

@@ -109,7 +109,7 @@ class UpdateCheck:
                 )
 
     def _unclear_requirements(self) -> Iterator[str]:
-        """Yield a refusal for each required one-shot program that does not state `wait_exit`."""
+        """Yield an error for each required one-shot program that does not state `wait_exit`."""
         bodies = self._bodies.values()
         changed = {group for body in bodies for group in (*body["added"], *body["changed"])}
         for namespec in sorted({name for body in bodies for name in body["one_shots"]}):

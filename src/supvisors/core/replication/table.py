@@ -12,7 +12,7 @@ from typing import Final
 from supvisors.core.protocol.records import Deletion, Key, TableRecord, apply_records
 from supvisors.domain.notice import Notice
 
-#: What a `Table.problem` means for the programs.
+#: The effects of a `Table.problem` on the programs.
 WHILE_NOT_COMMITTED: Final = (
     "Nothing fails over, and no scheduled job starts. Each host restarts its own programs as their "
     "autorestart demands, but a self-fenced program that is already down stays down"

@@ -164,8 +164,8 @@ class AlertWatch:
     def presume_alerts(self, now_ms: int, summary: ClusterSummary) -> None:
         """Prepare ends for the alerts of a host that has disappeared while this server was down.
 
-        The last host of a site that is shut down reports the loss of the others, and may not boot
-        again. No other host has a record of those alerts.
+        The last host of a cluster that is shut down reports the loss of the others, and may not
+        boot again. No other host has a record of those alerts.
         """
         # Only the master sends the ends below, and it may know nothing of this host's other alerts.
         for alert in self._alerts.values():
