@@ -468,10 +468,7 @@ def missing_requirements(slots: Sequence[Slot], hosts: Collection[str]) -> set[s
         if not _is_sequenced(slot) or slot.desired.is_unwanted:
             continue
 
-        # A standby takes over with the release that it has.
-        if _is_outdated(slot, hosts):
-            continue
-
+        # An outdated standby takes over with the release that it has, so its own entries count.
         for entry in _loaded_entries(slot, hosts):
             if ":" not in entry or application_of(entry) != application_of(slot.namespec):
                 continue
