@@ -16,7 +16,7 @@ from tests.support.checker.causes import Causes, Kind, stops_application
 from tests.support.checker.convergence import follows_unfinished_update, is_held_up
 from tests.support.checker.failures import RESTARTING, conciliations, may_be_given_up
 from tests.support.checker.health import HEALTH_RESTART_WINDOW_S
-from tests.support.checker.history import Ending, FaultKind, Origin
+from tests.support.checker.history import Action, Ending, FaultKind, Origin
 from tests.support.checker.move_after import longest_wait_s, may_stay_for_good
 from tests.support.checker.no_harm import PEACE_S
 from tests.support.checker.report import Exemption, Property, Report, Violation
@@ -110,9 +110,14 @@ def _awaits_slow_stop(cluster: HistoryView, causes: Causes, slot: Slot, at_s: fl
     """Return whether a slot waits for its old copy, or for a stop of its own restart or move."""
     runs = [run for each in cluster.members(slot.application) for run in each.alive(at_s)]
     last = slot.last_ended(at_s)
+    commands = cluster.history.commands
+    cluster_stops_s = [each.issued_s for each in commands if each.action is Action.END_CLUSTER]
     for slow in (run for run in cluster.history.slow_stops(at_s) if run.is_alive(at_s)):
         found = causes.of_stop.get(slow, [])
         if slow in slot.runs or any(c.restarts and c.source in slot.commands for c in found):
+            return True
+        # A restart of the cluster also waits for the stops that began before it.
+        if any(slow.stopping_s <= issued_s <= at_s for issued_s in cluster_stops_s):
             return True
         if slow not in runs:
             continue
