@@ -47,7 +47,7 @@ class Event:
         loses_no_request: the event fails if the client gets any error.
         must_alert: the fault always lasts long enough for an alarm or a warning.
         is_paused: the event fails if it causes any alert.
-        has_one_cause: the event fails if it alerts about more than the host and what fails over.
+        has_one_cause: the event fails if it alerts about more than the host and the shop.
         move_after_s: the shop's option during the event, or None for the default.
     """
 
@@ -84,6 +84,19 @@ def set_role(cluster: DrillCluster, *, is_master: bool) -> None:
             return
         _replace_master(cluster, master)
     raise AssertionError("the host of the service did not get the required role")
+
+
+def prepare_power_cut(cluster: DrillCluster, *, is_master: bool) -> None:
+    """Give the service's host its role, and make the shop the only managed application there.
+
+    The auditor is a managed application too, so its outage would rightly open its own incident.
+    """
+    set_role(cluster, is_master=is_master)
+
+    host = cluster.service_host()
+    if "RUNNING" in host.run("supervisorctl status auditor || true"):
+        standby = next(name for name in cluster.hosts if name != host.name)
+        host.run(f"supvisors move auditor {standby} --yes")
 
 
 def _replace_master(cluster: DrillCluster, master: Host) -> None:
@@ -356,8 +369,10 @@ DEFAULT_EVENTS = {
             ("restart", restart_supervisor),
         )
     },
-    "power-cut-follower": Event(power_cut, partial(set_role, is_master=False), has_one_cause=True),
-    "power-cut-master": Event(power_cut, partial(set_role, is_master=True), has_one_cause=True),
+    **{
+        name: Event(power_cut, partial(prepare_power_cut, is_master=is_master), has_one_cause=True)
+        for name, is_master in (("power-cut-follower", False), ("power-cut-master", True))
+    },
     "pause": Event(pause_host),
     "frozen-supervisord": Event(frozen_supervisord),
     "hung-log-disk": Event(hung_log_disk),

@@ -40,8 +40,8 @@ def open_alerts(messages: Iterable[Message]) -> list[str]:
 
 
 def needless_alerts(messages: Iterable[Message]) -> list[str]:
-    """Return the alerts beyond one for a host and one for each application that fails over."""
-    others = {each.alert for each in messages} - {SHOP_ALARM, "alarm:auditor"}
+    """Return the alerts beyond one for a host and one for the shop."""
+    others = {each.alert for each in messages} - {SHOP_ALARM}
     hosts = [alert for alert in others if alert.startswith("warnings:unavailable:host:")]
     return sorted(others - set(hosts[:1]))
 
