@@ -786,6 +786,8 @@ class RereadBody(TypedDict):
     start, each with the reason: `executable`, `directory`, `user`, `log` or `timeout`.
     `autostarts` are those of `new` that have `autostart`, and `dropped` the processes that the
     files no longer define. `one_shots` are all in the files whose options suggest that they exit.
+    `changed_options` has, by program and option, a phrase such as `releases/1 -> releases/2`. It
+    shows values as they are written, and omits the parts that may hold a secret.
     """
 
     added: list[str]
@@ -805,6 +807,7 @@ class RereadBody(TypedDict):
     digest: str
     within: int
     defects: dict[str, str]
+    changed_options: dict[str, dict[str, str]]
 
 
 class PreviewBody(TypedDict):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 import re
+import shlex
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from typing import Final, NamedTuple
@@ -31,11 +32,22 @@ RULE_OPTIONS: Final = GROUP_OPTIONS | PROGRAM_OPTIONS
 CHECK_OPTIONS: Final = frozenset({"readiness", "liveness", "memory_limit"})
 #: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
 _LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
+_BARE_URL: Final = re.compile(r"(?i)https?://")
 #: Stands in the cluster's rules for a part of a check that comes from a host's environment. It is
 #: valid wherever a check allows a text, so these rules need no parser of their own.
 HIDDEN_TEXT: Final = "__hidden__"
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"
+
+
+def check_arguments(value: str) -> list[str]:
+    """Split the value of `readiness` or `liveness`, and complete a bare URL to `http=URL`.
+
+    Raises:
+        ValueError: the quoting is invalid.
+    """
+    words = shlex.split(value)
+    return [f"http={word}" if _BARE_URL.match(word) else word for word in words]
 
 
 class Section(NamedTuple):

@@ -93,7 +93,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "agent_paused": _Template(
         "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
     ),
-    "rules_applied": _Template("operator", "", "new rules applied", "{digest}"),
+    "rules_applied": _Template("operator", "", "new rules applied"),
     "command_received": _Template("operator", "{by}", "requested {command}", "request #{request}"),
     "host_added": _Template(
         "operator", "{address}", "was added to the cluster", "requested on {by}"

@@ -61,7 +61,8 @@ def describe_moves(
 
 def describe_starts(rules: _Rules, modes: StartModes) -> list[str]:
     """Return the lines of a preview that say which programs with `failover` start by themselves."""
-    automatic = []
+    single = []
+    replicated = []
     by_command = []
     for group, programs in sorted(modes.items()):
         application = rules.application(group)
@@ -72,12 +73,18 @@ def describe_starts(rules: _Rules, modes: StartModes) -> list[str]:
                 continue
             rule = rules.process(group, name).for_start_mode(mode)
             if rule.start_sequence > 0 and application.start_sequence > 0:
+                automatic = single if rule.single else replicated
                 automatic.append(f"{group}:{name}")
             elif not rule.schedule:
                 by_command.append(f"{group}:{name}")
 
-    lists = {"start automatically": automatic, "start only by command": by_command}
-    return [f"{title}: {', '.join(names)}" for title, names in lists.items() if names]
+    # Every host prints these lines, which must not read as if each started a copy.
+    lines = (
+        ("start automatically: {} (one copy in the cluster; standbys start nothing)", single),
+        ("start automatically: {} (one copy on each allowed host)", replicated),
+        ("start only by command: {}", by_command),
+    )
+    return [text.format(", ".join(names)) for text, names in lines if names]
 
 
 def _describe(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -815,3 +816,60 @@ def test_a_mistyped_liveness_command_fails_with_and_without_a_restart(tmp_path: 
             shop.write(other=cache(version, "/bin/ture"))
             assert_mentions(shop.update(status=1), "cache:cache", "cannot run", "was reverted")
             assert not shop.record()["hosts"][0]["detail"], "the previous check works again"
+
+
+def test_preview_shows_changed_options_and_history_keeps_their_names_and_the_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def blog(release: int) -> str:
+        (tmp_path / f"release{release}").mkdir()
+        return (
+            "[program:blog]\ncommand = sleep 1000\nfailover = together\nstartsecs = 0\n"
+            f"directory = {tmp_path}/release{release}\nenvironment = KEY=secret{release}, SAME=1\n"
+            f"stdout_logfile = {tmp_path}/%(program_name)s{release}.log\n"
+        )
+
+    monkeypatch.setenv("SUDO_USER", "alice")
+    with open_shop(tmp_path, "web", count=2) as shop:
+        shop.write(other=blog(1))
+        assert "blog:blog (one copy in the cluster; standbys start nothing)" in shop.update()
+
+        shop.write(other=blog(2))
+        output = shop.update()
+        assert_mentions(
+            output,
+            f"blog: directory {tmp_path}/release1 -> {tmp_path}/release2\n",
+            "blog: environment KEY\n",
+            "/%(program_name)s2.log\n",
+        )
+
+        history = shop.run("history", "--verbose")
+        assert_mentions(history, "by alice", "changes directory, environment, stdout_logfile")
+        assert "secret" not in output + history
+        assert "release2" not in history + str(shop.record())
+        assert not re.search(r"\b[0-9a-f]{12}\b", output + history), "a digest of the rules"
+
+
+def test_failure_of_a_new_check_shows_no_output_from_before_the_update(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=1) as shop:
+        plain = f"{section('plain', 'v1')}stdout_logfile = %(here)s/plain.log\n"
+        shop.write(other=plain)
+        shop.update()
+        wait_for(lambda: "listening" in shop.run("tail", "plain"))
+
+        shop.write(other=f"{plain}liveness = http://127.0.0.1:1/ period=1 timeout=1\n")
+        output = shop.update(status=1)
+        assert_mentions(output, "plain: liveness (none) -> / period=1", "alpha: reverted")
+        assert "listening" not in output
+
+
+def test_tail_and_why_accept_the_short_name_of_a_program_if_it_is_unique(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web worker", count=1) as shop:
+        wait_for(lambda: "listening" in shop.run("tail", "worker"))
+        assert shop.run("tail", "web") == shop.run("tail", "shop:web")
+        assert "shop:web" in shop.run("why", "web")
+        assert "Did you mean 'shop:web'" in shop.run("stop", "web", status=1)
+
+        shop.write(other=f"{section('site', 'v1')}process_name = web\n")
+        shop.update()
+        assert "name one of shop:web, site:web" in shop.run("why", "web", status=1)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -46,6 +47,7 @@ from supvisors.domain.model import AddressState
 _DIGEST_LENGTH: Final = 16
 #: The limit of each number in a command. As a time, it is a week.
 _NUMBER_MAX: Final = 7 * 86_400
+_OPTION_NAME: Final = re.compile(r"[a-z_]{1,40}")
 _Result = TypeVar("_Result")
 
 
@@ -69,6 +71,15 @@ class _Readings:
         """Identifies the files of all hosts."""
         digests = sorted((host, each["digest"]) for host, each in self.results.items())
         return hashlib.sha256(ascii(digests).encode()).hexdigest()[:_DIGEST_LENGTH]
+
+    @property
+    def changed_options(self) -> tuple[str, ...]:
+        """The names of the options that change on any host. Members may send any text."""
+        programs = (
+            each for body in self.results.values() for each in body["changed_options"].values()
+        )
+        names = {name for phrases in programs for name in phrases if _OPTION_NAME.fullmatch(name)}
+        return tuple(sorted(names)[:NAMES_STORED_MAX])
 
 
 def preview_deployment(context: CommandContext, hosts: str, without: str) -> Survey[PreviewBody]:
@@ -137,6 +148,7 @@ def begin_deployment(
             reverts=revert,
             previous_rules=(rules.previous_sections,) if rules is not None else (),
             final_rules=rules.final_sections if rules is not None else "",
+            changed_options=readings.changed_options,
         )
         request = Request(
             "begin_deployment",

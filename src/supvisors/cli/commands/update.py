@@ -19,6 +19,7 @@ from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody
 from supvisors.api.table import DEPLOYMENT_TIMEOUT_S, HEALTHY_TIME_S
 from supvisors.cli.commands.control import HealthyTimeOption
 from supvisors.cli.commands.fleet import OnlyArgument, WithoutOption
+from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
@@ -87,7 +88,7 @@ def update(
     if cancel and (only or without or dry_run):
         raise typer.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
 
-    agent = server.connect(conf)
+    agent = server.connect(conf, caller=user_name())
     log = _silent if as_json else _print_line
     if cancel:
         return _cancel(agent, log, as_json=as_json)
@@ -260,6 +261,9 @@ def _change_lines(changes: RereadBody) -> Iterator[str]:
     lines = [f"{kind}: {', '.join(changes[kind])}" for kind in _KINDS if changes[kind]]
     if changes["rechecks"]:
         lines.append(f"new checks, without a restart: {', '.join(changes['rechecks'])}")
+
+    for program, phrases in changes["changed_options"].items():
+        lines += (f"{program}: {option} {phrase}" for option, phrase in phrases.items())
 
     yield from lines or ["no group to update"]
     yield from changes["notes"]

@@ -126,6 +126,9 @@ def log_milestones(outbox: Outbox, progress: DeploymentRecords) -> None:
     deployment = progress.deployment
     by = f" by {deployment.operator}" if deployment.operator else ""
     origin = f"requested{by} on {deployment.issued_at}"
+    if deployment.changed_options:
+        origin += f"; changes {_names(deployment.changed_options)}"
+
     text = f"{_subject(deployment)} began"
     outbox.note(
         "an update has begun",

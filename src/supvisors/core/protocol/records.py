@@ -717,6 +717,7 @@ class Deployment:
         previous_rules: the sections that its reversal restores, in the order in which it does so.
             Each is encoded like `RulesRecord.sections`, and may contain secrets.
         final_rules: the sections that its success stores, because they change a placement, or ''.
+        changed_options: the names of the programs' options that it changes, without any value.
         were_off: the programs of `groups` that nothing had requested when it began.
         were_down: the programs of `groups` that were down when it began, or optional and starting,
             and those that require one of `groups` and did not work then.
@@ -755,6 +756,7 @@ class Deployment:
     still_failing: tuple[str, ...] = ()
     final_rules: str = field(default="", repr=False)
     were_off: tuple[str, ...] = ()
+    changed_options: tuple[str, ...] = ()
 
     @property
     def key(self) -> Key:

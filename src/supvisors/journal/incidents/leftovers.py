@@ -124,8 +124,8 @@ def _history_text(entry: Entry, local_host: str) -> _Text | None:
     if entry.code in _ROUTINE_CODES:
         return None
 
-    # Their reasons are a request number and a digest.
-    if entry.code in ("command_received", "rules_applied"):
+    # Its reason is only a request number.
+    if entry.code == "command_received":
         return _Text(entry.who, entry.what)
 
     if template := _SENTENCES.get(entry.code):

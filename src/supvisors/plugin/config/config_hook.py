@@ -580,9 +580,11 @@ class ConfigFactory:
         return self._created[-1]
 
     def number(self, parser: UnhosedConfigParser, section: str) -> None:
-        """Store the section and `process_num`, and the index if `process_name` uses the number."""
+        """Store the section, its options and `process_num`, and the index if the name uses it."""
+        written = _written(parser, section)
         for config in self._created:
             config.supvisors_section = section
+            config.supvisors_written = written
         with contextlib.suppress(ValueError):  # Supervisor reports an invalid value
             first = int(parser.saneget(section, "numprocs_start", "0"))
             for number, config in enumerate(self._created, first):
@@ -605,6 +607,11 @@ def process_num_of(config: ProcessConfig) -> int:
 def section_of(config: ProcessConfig) -> str:
     """Return the name of the section that defines a process, such as `program:web`."""
     return getattr(config, "supvisors_section", "")
+
+
+def written_options_of(config: ProcessConfig) -> dict[str, str]:
+    """Return the options of the section that defines a process, without any expansion."""
+    return getattr(config, "supvisors_written", {})
 
 
 def _escape(value: str) -> str:

@@ -22,6 +22,7 @@ from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.update.group_change import GroupChange
+from supvisors.plugin.update.option_changes import option_changes
 from supvisors.plugin.update.trial import condition
 from supvisors.text.expansion import strict_expansion, without_environment
 
@@ -156,6 +157,11 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
         "dropped": namespecs(hooks for each in changes for hooks in each.removed),
         "rechecks": namespecs(hooks for each in changes for hooks in each.rechecked),
         "failing": namespecs(hooks for hooks in members if _has_failed(hooks, runs)),
+        "changed_options": {
+            program: phrases
+            for each in changes
+            for program, phrases in option_changes(each).items()
+        },
         "definitions": {
             each.name: [reported_digest(each.old), reported_digest(each.new)] for each in changes
         },

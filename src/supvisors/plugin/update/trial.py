@@ -129,7 +129,10 @@ class Trial:
         self._on_test: set[ProcessHooks] = set()
         #: By namespec, for how long a working process had run when the update stopped it.
         self._uptimes_s: dict[str, float] = {}
+        #: Where each log ended when its process entered the trial. Earlier output is not shown.
         self._log_starts: dict[ProgramLog, tuple[int, int]] = {}
+        for hooks in self._unchanged:
+            self._note_log_starts(hooks)
 
         self.failure = ""
         self._failure_output = ""
@@ -142,7 +145,6 @@ class Trial:
         self._uptimes_s |= {each.namespec: _run_time_s(each) for each in working}
 
         for hooks in loaded:
-            self._log_starts |= {log: log.end() for log in hooks.logs.values()}
             self._include(hooks, _Subject())
 
     def watch(self, processes: Iterable[ProcessHooks]) -> None:
@@ -158,11 +160,16 @@ class Trial:
             self._include(hooks, _Subject(has_only_new_checks=True))
 
     def _include(self, hooks: ProcessHooks, subject: _Subject) -> None:
+        self._note_log_starts(hooks)
+
         name = hooks.namespec
         if name in self._were_failing and not self._tracker.instruction(name).is_required:
             self._excused[hooks] = self._tracker.now_s()
         else:
             self._subjects[hooks] = subject
+
+    def _note_log_starts(self, hooks: ProcessHooks) -> None:
+        self._log_starts |= {log: log.end() for log in hooks.logs.values()}
 
     def take_tests(self, earlier: Trial) -> None:
         """Keep the checks of a failed trial on test, until the previous ones have been loaded."""

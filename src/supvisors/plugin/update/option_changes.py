@@ -1,0 +1,130 @@
+"""Describes how the options of a program's section change, for the preview of an update.
+
+Previews end up in CI logs. Values therefore appear as they are written, with `%(ENV_x)s`
+unexpanded, and without the parts that may hold a secret.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from supervisor.options import ProcessConfig
+
+from supvisors.domain.sections import check_arguments
+from supvisors.plugin.config.config_hook import section_of, written_options_of
+from supvisors.plugin.update.group_change import GroupChange
+
+#: The options whose values are shown in full. Options of other plugins are not shown at all, and
+#: the preview lists the cluster's rules separately.
+_PLAIN_OPTIONS: Final = frozenset(
+    "autorestart autostart buffer_size directory events exitcodes killasgroup memory_limit "
+    "numprocs numprocs_start priority process_name redirect_stderr result_handler socket "
+    "socket_backlog socket_mode socket_owner startretries startsecs stderr_capture_maxbytes "
+    "stderr_events_enabled stderr_logfile stderr_logfile_backups stderr_logfile_maxbytes "
+    "stderr_syslog stdout_capture_maxbytes stdout_events_enabled stdout_logfile "
+    "stdout_logfile_backups stdout_logfile_maxbytes stdout_syslog stopasgroup stopsignal "
+    "stopwaitsecs umask user".split()
+)
+#: A generated password may contain a slash too, but hardly without a capital letter. So a relative
+#: path is recognised only in lower case.
+_PATH: Final = re.compile(r"(?:~|\.{1,2}|%\(\w+\)s)?/[\w./%()-]*|[a-z\d_.-]+/[a-z\d_./-]*")
+_URL_PATH: Final = re.compile(r"(?i)http=(?:https?://[^/?#]*|%\(\w+\)s)?([^?#]*)")
+#: The arguments of a check whose values may be secret, apart from its URL.
+_PRIVATE_ARGUMENTS: Final = ("header", "log")
+_HIDDEN: Final = "changes in a part that is not shown"
+
+
+def option_changes(change: GroupChange) -> dict[str, dict[str, str]]:
+    """Return, by program and option, a phrase such as `releases/1 -> releases/2`.
+
+    Programs that the change adds or removes are left out.
+    """
+    loaded = change.old.process_configs if change.old is not None else []
+    old_by_section = {section_of(config): config for config in loaded}
+    new_by_section = {section_of(config): config for config in change.configs.values()}
+
+    found = {}
+    for section, new in new_by_section.items():
+        old = old_by_section.get(section)
+        if old is not None and (phrases := _changes_of(old, new)):
+            found[section.partition(":")[2].strip()] = phrases
+    return found
+
+
+def _changes_of(old: ProcessConfig, new: ProcessConfig) -> dict[str, str]:
+    phrases = written_changes(written_options_of(old), written_options_of(new))
+
+    # These variables include those of `[supervisord]`. With another `numprocs`, the two processes
+    # have different numbers, which the values may contain.
+    before = old.environment or {}
+    after = new.environment or {}
+    names = sorted(name for name in before | after if before.get(name) != after.get(name))
+    is_rewritten = "environment" in phrases
+    if names and (is_rewritten or old.name == new.name):
+        phrases["environment"] = ", ".join(names)
+    elif is_rewritten:
+        del phrases["environment"]
+    return phrases
+
+
+def written_changes(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
+    """Return a phrase for each option that differs between two sections, without any secret."""
+    phrases = {}
+    for option in sorted({*old, *new}):
+        before = " ".join(old.get(option, "").split())
+        after = " ".join(new.get(option, "").split())
+        if before == after:
+            continue
+
+        if option in _PLAIN_OPTIONS:
+            phrases[option] = f"{before or '(default)'} -> {after or '(default)'}"
+        elif option == "command":
+            phrases[option] = _differing(_words(before), _words(after), _as_path)
+        elif option in ("readiness", "liveness"):
+            phrases[option] = _differing(_arguments(before), _arguments(after), _public_argument)
+        elif option in ("environment", "serverurl"):
+            phrases[option] = _HIDDEN
+    return phrases
+
+
+def _differing(old: list[str], new: list[str], show: Callable[[str], str]) -> str:
+    """Describe the words that only one value has. `show` returns '' for a word to hide."""
+    removed = [show(word) for word in old if word not in new]
+    added = [show(word) for word in new if word not in old]
+
+    before = " ".join(filter(None, removed))
+    after = " ".join(filter(None, added))
+    if before == after:
+        return _HIDDEN
+
+    text = f"{before or '(none)'} -> {after or '(none)'}"
+    if not all((*removed, *added)):
+        text += f", and {_HIDDEN}"
+    return text
+
+
+def _words(command: str) -> list[str]:
+    """Split a command, including the script of `sh -c`, which would otherwise be one word."""
+    return [word.strip("\"';") for word in command.split()]
+
+
+def _as_path(word: str) -> str:
+    """Return a word, or the value of an argument such as `--chdir=/srv`, if that is a path."""
+    value = word.partition("=")[2] or word
+    return value if _PATH.fullmatch(value) else ""
+
+
+def _arguments(check: str) -> list[str]:
+    try:
+        return check_arguments(check)
+    except ValueError:  # the agent rejects the update with an explanation
+        return []
+
+
+def _public_argument(argument: str) -> str:
+    """Return an argument of a check, only the path if it is a URL, or '' if it may be secret."""
+    if url := _URL_PATH.match(argument):
+        return url[1] or "/"
+    return "" if argument.partition("=")[0] in _PRIVATE_ARGUMENTS else argument
