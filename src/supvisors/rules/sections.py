@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import ipaddress
-import shlex
 from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Final
 
 from supvisors.domain.model import CheckKind
-from supvisors.domain.sections import GroupSections, Section
+from supvisors.domain.sections import GroupSections, Section, check_arguments
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.diagnostics import Diagnostics, OptionLine
 from supvisors.rules.document import Element
@@ -79,14 +78,16 @@ def option_elements(section: Section, diagnostics: Diagnostics) -> Iterator[Elem
         try:
             yield _check_element(option, value, line)
         except ValueError as error:  # the value is not shown, because it may have a password
-            hint = f"Write name=value words with shell quoting, such as: {option} = tcp=8080"
+            hint = (
+                f"Write a URL, or name=value words with shell quoting, such as: {option} = tcp=8080"
+            )
             diagnostics.add_error(line, f"[{section.header}] {option}", str(error).lower(), hint)
 
 
 def _check_element(option: str, value: str, line: int) -> Element:
     attributes: dict[str, str] = {}
     headers = []
-    for number, word in enumerate(shlex.split(value), 1):
+    for number, word in enumerate(check_arguments(value), 1):
         name, has_value, text = word.partition("=")
         if not has_value:
             raise ValueError("a word has no equals sign")

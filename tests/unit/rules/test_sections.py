@@ -75,6 +75,10 @@ def test_both_spellings_give_equal_applications(option: str, element: str, tmp_p
     [
         *map(spellings, PROGRAM_ELEMENTS),
         ("readiness = log='is up' within=30", '<readiness log="is up" within="30"/>'),
+        (
+            "readiness = http://localhost/?a=b period=2",
+            '<readiness http="http://localhost/?a=b" period="2"/>',
+        ),
         ("readiness = tcp=80%(process_num)02d", '<readiness tcp="80%(process_num)02d"/>'),
         (
             "liveness = http=http://localhost/%(program_name)s?a=b%20c header='Host: shop'",
@@ -342,6 +346,7 @@ def test_error_in_a_check_names_its_line_but_no_secret(
         ("tcp=%(ENV_PORT)s", True),
         ("http=http://localhost:%(ENV_PORT)s/health?token=%(ENV_WORD)s", False),
         ("http=http://localhost?token=%(ENV_WORD)s", False),
+        ("http://localhost/health?token=%(ENV_WORD)s", False),
         ("http=http://localhost/ header='Authorization: Bearer %(ENV_WORD)s'", False),
         ("http=http://localhost/ header=Host:%(ENV_WORD)s", False),
         ("log='licence %(ENV_WORD)s accepted'", False),

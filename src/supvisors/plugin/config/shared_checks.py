@@ -10,7 +10,7 @@ import re
 import shlex
 from typing import Final
 
-from supvisors.domain.sections import HIDDEN_TEXT
+from supvisors.domain.sections import HIDDEN_TEXT, check_arguments
 
 #: The server of a valid URL, and the rest. The server is this host, and is no secret.
 _URL: Final = re.compile(r"(?i)(https?://[^/?#]*)([!-~]*)")
@@ -26,7 +26,7 @@ def shared_check(expanded: str, written: str) -> str:
     if expanded == written:
         return expanded
     try:
-        arguments = shlex.split(expanded)
+        arguments = check_arguments(expanded)
     except ValueError:
         return expanded  # the agent rejects an invalid check, and does not send it to other hosts
     return shlex.join(_shared_argument(argument, written) for argument in arguments)

@@ -6,12 +6,11 @@ socket. It cannot wait for the agent, which alone validates and runs the checks.
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import replace
 from typing import Final
 
 from supvisors.domain.runs import Instruction
-from supvisors.domain.sections import LoadedChecks
+from supvisors.domain.sections import LoadedChecks, check_arguments
 
 #: `Instruction.readiness` for a loaded check. Its text is not shown, because secrets can be hidden
 #: only in a valid one.
@@ -43,7 +42,7 @@ def with_loaded_checks(instruction: Instruction, checks: LoadedChecks) -> Instru
 
 def _attributes(value: str) -> dict[str, str]:
     try:
-        words = shlex.split(value)
+        words = check_arguments(value)
     except ValueError:
         return {}  # the agent reports the error
     return {name: text for name, _, text in (word.partition("=") for word in words)}
