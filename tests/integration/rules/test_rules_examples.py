@@ -19,7 +19,6 @@ from lxml import etree
 
 from supvisors.cli.demo import shop
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.starter_rules import starter_rules
 from supvisors.domain.model import CheckKind
 from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS, RULE_OPTIONS
 from supvisors.rules import ClusterRules, parse_rules
@@ -60,8 +59,6 @@ def _examples() -> Iterator[tuple[str, str]]:
         yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
     yield "demo", shop.RULES.format(database="beta, gamma, alpha", printer="alpha")
-    written = starter_rules(["mine"]).decode()
-    yield "init", re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", written)  # as it instructs
 
 
 EXAMPLES = dict(_examples())

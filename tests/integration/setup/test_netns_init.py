@@ -232,7 +232,7 @@ def test_join_fails_if_the_agent_stops_while_it_waits_for_another_host(hosts: Ho
 
 
 @pytest.mark.long("live-long")
-def test_user_program_fails_over_after_following_the_rules_file_instructions(hosts: Hosts) -> None:
+def test_user_program_fails_over_after_following_the_advice_of_init(hosts: Hosts) -> None:
     hosts.form_cluster()
     hosts.run("alpha", "status")
     assert "already set up" in hosts.run("alpha", "init", "--example", "--reload")

@@ -17,7 +17,6 @@ import pytest
 from supvisors.cli.setup.file_change import FileChange
 from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.setup.owner import Owner, acting_as
-from supvisors.rules import parse_rules
 from tests.support.cli.harness import check_one_line, run, write
 from tests.support.cli.init import INCLUDE, PLAIN, PROGRAM, debian_like, init, snapshot
 from tests.support.disks import mounted_disk
@@ -41,10 +40,8 @@ def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path:
         assert fact in done.stdout.rpartition("\n\n")[2]
     target = key_target_of(str(conf))
     assert (target.settings.local.name, target.store.has_own()) == ("first", True)
-    rules = (tmp_path / "supvisors-rules.xml").read_bytes()
-    assert not parse_rules(rules, "", None)[0].applications
-    enabled = rules.replace(b"  <!--\n", b"").replace(b"  -->\n", b"")
-    assert parse_rules(enabled, "", None)[0].is_managed("my--app")
+    assert target.settings.rules_file is None
+    assert list(tmp_path.rglob("*.xml")) == []
     checked = json.loads(run("check", "--json", conf).stdout)
     assert checked["ok"]
     assert [gap["reason"] for gap in checked["no_failover"]] == ["single_host"]
@@ -68,7 +65,7 @@ def test_json_lists_the_changed_files_and_none_on_a_second_run(tmp_path: Path) -
     conf = debian_like(tmp_path)
     first, second = (json.loads(run("init", "--yes", "--json", "-c", conf).stdout) for _ in "12")
     names = {Path(file).name for file in first["result"]["files"]}
-    assert names == {"supvisors.conf", "supvisors-rules.xml"}
+    assert names == {"supvisors.conf"}
     assert first["result"]["new_key"]
     assert second["result"] == {"files": [], "new_key": False, "reload": False}
 
@@ -80,7 +77,6 @@ def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) ->
     shown = run("init", "--dry-run", "-c", conf)
     assert shown.returncode == 0
     assert "address_list = " in shown.stdout
-    assert "<failover>together" in shown.stdout
     unasked = run("init", "-c", conf)
     assert unasked.returncode == 1
     assert "--yes" in unasked.stderr
@@ -94,7 +90,6 @@ def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) ->
         ("", 0o444, (), ("read-only", "chmod u+w")),
         ("[supvisors]\n", 0o644, (), ("supervisord.conf:6", "[supvisors]", "supvisors check")),
         ("[program:broken]\n", 0o644, (), ("cannot load", "program:broken", "command")),
-        ("[include]\nfiles = supv*\n", 0o644, (), ("[include]", "supvisors-rules.xml")),
         ("[program:example]\ncommand = a\n", 0o644, ("--example",), ("[program:example]",)),
         ("[program:supvisors]\ncommand = a\n", 0o644, (), ("conf:6", "[program:supvisors]")),
         (f"{PROGRAM}[group:supvisors]\nprograms = my--app\n", 0o644, (), ("[group:supvisors]",)),

@@ -28,7 +28,6 @@ from supvisors.cli.setup.host_setup import HostSetup
 from supvisors.cli.setup.key_target import KeyTarget
 from supvisors.cli.setup.marked_block import INIT, JOIN
 from supvisors.cli.setup.section import examine_rules
-from supvisors.cli.setup.starter_rules import starter_rules
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.question import YesOption
@@ -69,8 +68,8 @@ def init(
     """Set up Supvisors on the first host of a cluster.
 
     This command adds Supvisors to your Supervisor configuration, or creates a configuration if
-    there is none. It also creates this host's key and a commented rules file, and enables the web
-    UI. It shows the changes and asks before it makes them. Running it again is safe.
+    there is none. It also creates this host's key, and enables the web UI. It shows the changes
+    and asks before it makes them. Running it again is safe.
 
     Your existing programs stay under supervisord's control until you add 'failover' to them.
     Do not run this command on the other hosts: add them with 'supvisors cluster invite'.
@@ -158,11 +157,11 @@ def _plan(
 ) -> tuple[list[FileChange], KeyTarget]:
     is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
     options, target = (_existing_host if is_set_up else _new_host)(setup, name, host_port)
-    rules = _rules_change(setup, target.settings)
+    _check_rules_file(target.settings)
     _check_web_is_not_reduced(setup, web)
     web = (web or Web.OFF) if is_set_up else web_or_default(web)
     block = JOIN if setup.has_block(JOIN) else INIT
-    changes = setup.plan(block, options, rules=rules, example=example, web=web)
+    changes = setup.plan(block, options, rules=None, example=example, web=web)
     if not is_set_up and os.path.exists(setup.rules_file):
         _check_rules(setup.rules_file, setup.planned)
     return changes, target
@@ -201,7 +200,7 @@ def _new_host(
         "address_list": str(AddressEntry(name, host)),
         **({"internal_port": str(port)} if port else {}),
         **setup.local_options(port),
-        "rules_file": setup.rules_file,
+        **({"rules_file": setup.rules_file} if os.path.exists(setup.rules_file) else {}),
         "require_keys": "true",
     }
     target = setup.key_target(options)
@@ -249,19 +248,15 @@ def _check_no_old_cluster(target: KeyTarget) -> None:
         )
 
 
-def _rules_change(setup: HostSetup, settings: Settings) -> FileChange | None:
-    """Return the edit that creates the rules file, or None after checking an existing file."""
+def _check_rules_file(settings: Settings) -> None:
+    """Raise `CommandError` if the host has a `rules_file` that is missing or invalid."""
     file = settings.rules_file
     if file is None:
-        return None
-    before = content_of(file)
-    if before is None and len(settings.addresses) > 1:
-        problem = f"the rules file {file} is missing"
-        raise CommandError(problem, "copy it from another host of the cluster")
-    if before is None:
-        return FileChange(file, None, starter_rules(_without_options(setup)))
+        return
+    if content_of(file) is None:
+        hint = "copy it from another host of the cluster, or remove the option rules_file"
+        raise CommandError(f"the rules file {file} is missing", hint)
     _check_rules(file, None)
-    return None
 
 
 def _without_options(setup: HostSetup) -> list[str]:
@@ -286,7 +281,7 @@ def _show_changes(
 ) -> None:
     """Print the planned changes. Without `in_full`, print only the lines that load Supvisors."""
     rules_file = target.settings.rules_file
-    if rules_file is not None and rules_file not in (change.file for change in changes):
+    if rules_file is not None:
         print(f"Use the existing rules in {rules_file}")
     if needs_key:
         print(f"Create this host's key in {target.store.directory}")
