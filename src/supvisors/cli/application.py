@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 import supvisors as package
-from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, import_command
+from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, RARELY_NEEDED, import_command
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote.names import rejoin_colons
 from supvisors.cli.show.output import prepare
@@ -29,6 +29,8 @@ _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
 _CONF_HELP: Final = "Path of supervisord.conf."
 #: The key in the parser's `Context.meta` under which the value of `-s` is passed to the command.
 _URL_KEY: Final = "supvisors.serverurl"
+#: The key in `Context.meta` that makes the help list every command.
+_HELP_ALL_KEY: Final = "supvisors.help_all"
 
 
 class _MainGroup(TyperGroup):
@@ -53,9 +55,11 @@ class _MainGroup(TyperGroup):
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         width = max(map(len, COMMANDS))
+        omitted = frozenset() if ctx.meta.get(_HELP_ALL_KEY) else RARELY_NEEDED
         for title, rows in GROUPS.items():
+            names = [name for name in rows if name not in omitted]
             with formatter.section(title):
-                formatter.write_dl([(name.ljust(width), row.help) for name, row in rows.items()])
+                formatter.write_dl([(name.ljust(width), rows[name].help) for name in names])
 
 
 def load_command(name: str) -> Any:
@@ -150,13 +154,21 @@ def _show_version(is_requested: bool) -> None:
         raise typer.Exit
 
 
+def _show_all_help(ctx: typer.Context, is_requested: bool) -> None:
+    if is_requested:
+        ctx.meta[_HELP_ALL_KEY] = True
+        print(ctx.get_help())
+        raise typer.Exit
+
+
 app = typer.Typer(
     cls=_MainGroup,
     rich_markup_mode=None,
     invoke_without_command=True,
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Run 'supvisors COMMAND -h' for help on a command. The exit status is 0 on success, "
-    "1 on failure and 2 on incorrect usage.",
+    epilog="Run 'supvisors COMMAND -h' for help on a command, and 'supvisors --help-all' to list "
+    "the rarely needed commands too. The exit status is 0 on success, 1 on failure and 2 on "
+    "incorrect usage.",
 )
 
 
@@ -169,6 +181,10 @@ def supvisors(
     _version: Annotated[
         bool,
         typer.Option("--version", is_eager=True, callback=_show_version, help="Show the version."),
+    ] = False,
+    _help_all: Annotated[
+        bool,
+        typer.Option("--help-all", is_eager=True, callback=_show_all_help, hidden=True),
     ] = False,
 ) -> None:
     """Monitor and control the programs of many Supervisor instances as one cluster.

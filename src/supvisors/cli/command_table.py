@@ -67,6 +67,8 @@ GROUPS: Final = {
 COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.items()}
 #: Other names that are accepted for a command. They have no line of their own in the help.
 ALIASES: Final = {"logs": "tail"}
+#: The commands that only `--help-all` lists. A hint names them in the situations that need them.
+RARELY_NEEDED: Final = frozenset({"absent", "conciliate", "debug", "fence", "migrate", "unfence"})
 
 #: A function that returns its exit status (None for success), or a `Typer` with subcommands.
 Command = Callable[..., int | None] | typer.Typer

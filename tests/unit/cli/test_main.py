@@ -25,8 +25,15 @@ def words(text: str) -> str:
     return " ".join(text.split())
 
 
-def test_help_shows_first_steps_and_lists_every_command() -> None:
-    done = run("--help")
+def test_main_help_omits_the_rarely_needed_commands_and_says_how_to_list_them() -> None:
+    shown = run("--help").stdout
+    omitted = {name for name, row in COMMANDS.items() if row.help not in shown}
+    assert omitted == {"fence", "unfence", "absent", "conciliate", "migrate", "debug"}
+    assert "'supvisors --help-all'" in words(shown)
+
+
+def test_full_help_shows_first_steps_and_lists_every_command() -> None:
+    done = run("--help-all")
     assert done.returncode == 0
     assert done.stderr == ""
     for word in (

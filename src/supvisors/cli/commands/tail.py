@@ -34,6 +34,7 @@ from supvisors.cli.remote.names import (
     complete_address,
     complete_name,
     namespec_of,
+    with_group,
 )
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.setup.conf_option import ConfOption
@@ -114,7 +115,7 @@ def tail(
     Standard output and standard error are read on every host where the program runs, or else where
     it last ran. With several copies, each line starts with NAME@HOST. With -f, the command
     continues when a log is rotated or the program starts on another host. --json shows standard
-    error only with --stderr.
+    error only with --stderr. You can omit the group of a program whose name is unique.
     """
     if line_count is not None and length is not None:
         raise typer.BadParameter("--lines cannot be combined with --bytes")
@@ -158,7 +159,7 @@ class _Logs:
     def find(self, name: str) -> None:
         """Add the running copies of each process, or else the one that has changed last."""
         processes: dict[str, list[FactsBody]] = {}
-        for each in self.agent.get_process_facts(as_namespec(name)):
+        for each in self.agent.get_process_facts(as_namespec(with_group(self.agent, name))):
             if self.address in ("", each["address"]):
                 processes.setdefault(namespec_of(each), []).append(each)
         if not processes:

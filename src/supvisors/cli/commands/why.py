@@ -16,7 +16,13 @@ from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.explanation import Explanation
-from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, namespec_of
+from supvisors.cli.remote.names import (
+    JsonOption,
+    NameArgument,
+    as_namespec,
+    namespec_of,
+    with_group,
+)
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown
@@ -58,7 +64,8 @@ def why(
     """Explain why an application or a program is in its current state.
 
     The output has a few lines: the state, its cause, what happens next, what you can do, and where
-    the application would move if its host failed now.
+    the application would move if its host failed now. You can omit the group of a program whose
+    name is unique.
 
     With --verbose or --json, each process is shown in turn: its rule, whether an operator has
     stopped or disabled it, the hosts on which it can start, and its recent state changes.
@@ -71,6 +78,7 @@ def why(
         return
 
     agent = server.connect(conf)
+    name = with_group(agent, name)
     if verbose or as_json:
         _why_in_detail(agent, name, as_json)
         return

@@ -53,6 +53,38 @@ def expand(agent: CommandMethods, names: Iterable[str]) -> list[str]:
     return found
 
 
+def with_group(agent: CommandMethods, name: str) -> str:
+    """Return `group:name` for the short name of a program, and any other name unchanged.
+
+    An application of the same name takes precedence. Only commands that change nothing accept a
+    short name, because a new group could later make it mean another program.
+
+    Raises:
+        CommandError: several groups have such a program, or the agent cannot be reached.
+    """
+    if is_process(name) or _exists(agent, as_namespec(name)):
+        return name
+
+    # The processes of a program with `numprocs` have longer names, such as worker_00.
+    processes = agent.get_all_process_info()
+    groups = {each["application_name"] for each in processes if name in each["process_name"]}
+    found = [f"{group}:{name}" for group in sorted(groups) if _exists(agent, f"{group}:{name}")]
+    if len(found) > 1:
+        problem = f"several groups have a program named '{name}'"
+        raise CommandError(problem, f"name one of {', '.join(found)}")
+    return found[0] if found else name
+
+
+def _exists(agent: CommandMethods, namespec: str) -> bool:
+    try:
+        agent.get_process_info(namespec)
+    except CommandError as error:
+        if error.fault != "BAD_NAME":
+            raise
+        return False
+    return True
+
+
 def matches_name(name: str, namespec: str) -> bool:
     """Return whether a process is the named one, or belongs to the named group."""
     group, _, process = name.partition(":")
