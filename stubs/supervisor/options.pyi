@@ -62,6 +62,7 @@ class ProcessConfig:
     # The plugin adds these attributes.
     supvisors_section: str
     supvisors_process_num: int
+    supvisors_written: dict[str, str]
     supvisors_index: int
     supvisors_start_mode: StartMode
     supvisors_loaded_rules: LoadedRules

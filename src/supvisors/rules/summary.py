@@ -61,8 +61,8 @@ def describe_moves(
 
 def describe_starts(rules: _Rules, modes: StartModes) -> list[str]:
     """Return the lines of a preview that say which programs with `failover` start by themselves."""
-    single = []
-    replicated = []
+    single: list[str] = []
+    replicated: list[str] = []
     by_command = []
     for group, programs in sorted(modes.items()):
         application = rules.application(group)
