@@ -91,6 +91,7 @@ nav:
           - Watch in a terminal: docs/top.md
           - Reach the web UI from another machine: docs/http-server.md
           - Deploy and roll back: docs/deploy.md
+          - Release a Django site with Ansible: docs/django.md
           - Monitor, change and upgrade: docs/operations.md
           - Do planned maintenance: docs/maintenance.md
           - Back up and restore: docs/backups.md

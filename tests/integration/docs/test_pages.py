@@ -32,6 +32,7 @@ DEBIAN_PAGES = (
     "install.md",
     "recipes.md",
     "deploy.md",
+    "django.md",
     "going-back.md",
     "one-host.md",
     "scheduled-jobs.md",

@@ -1,0 +1,1 @@
+"""A Django site that stores notes, with the help of a Celery worker."""
