@@ -40,6 +40,9 @@ import "./Header.css";
 
 const ANNOUNCE_PERIOD_MS = 5000;
 
+/** In these states of the cluster, its health status is all that an operator needs to know. */
+const USUAL_STATES = ["OPERATION", "DEPLOYMENT"];
+
 const FRESHNESS = {
   live: ["live", "good"],
   quiet: ["no updates", "busy"],
@@ -95,10 +98,12 @@ function ClusterLine() {
     <p class="cluster">
       {seenBy.value && (
         <>
-          <State
-            name={clusterState.value}
-            tone={freshness.value === "live" ? undefined : "unknown"}
-          />
+          {!USUAL_STATES.includes(clusterState.value) && (
+            <State
+              name={clusterState.value}
+              tone={freshness.value === "live" ? undefined : "unknown"}
+            />
+          )}
           <span>
             {master.value ? (
               <>

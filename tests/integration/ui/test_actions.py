@@ -85,7 +85,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     tab.row("shop:db").click()
     first = shop.pids("shop:db")
     tab.button("Stop").click()
-    expect(tab.page.get_by_role("alertdialog")).to_contain_text("shop will report a major failure")
+    expect(tab.page.get_by_role("alertdialog")).to_contain_text("shop will be Down or Degraded")
     tab.keys("Enter")  # on Cancel
     expect(tab.button("Stop")).to_be_focused()
     assert shop.pids("shop:db") == first

@@ -133,12 +133,12 @@ class Tab:
 
     def _shown(self) -> dict[str, Any]:
         shown: dict[str, Any] = {"cluster": self.page.locator(".cluster").text_content()}
-        shown["cluster"] = shown["cluster"][2:].replace("✕ no master", " master ")
+        shown["cluster"] = shown["cluster"].replace("✕ no master", " master ").lstrip("◐■? ")
         for view in ("Hosts", "Applications", "Processes"):
             self.go(view.lower())
             rows = self.rows(view)
             shown[view] = {
-                row[0]: row[2]
+                row[0]: row[1]
                 if view == "Applications"
                 else row[1][2:].removesuffix(", last known")
                 for row in rows
@@ -175,10 +175,17 @@ def _expected_from_status(conf: Path) -> dict[str, Any]:
     hosts = {each["address_name"]: each["statename"] for each in status["addresses"]}
     named = {f"{p['application_name']}:{p['process_name']}": p for p in status["processes"]}
     count = f"{list(hosts.values()).count('RUNNING')}/{len(hosts)} hosts"
+    state = status["supvisors"]["statename"]
+    unusual_state = "" if state in ("OPERATION", "DEPLOYMENT") else f"{state} "
+    applications = {}
+    for body in status["applications"]:
+        health = status["application_health"][body["application_name"]]
+        is_stopped = (health, body["statename"]) == ("Healthy", "STOPPED")
+        applications[body["application_name"]] = "Stopped" if is_stopped else health
     return {
-        "cluster": f"{status['supvisors']['statename']} master {status['master']}{count}",
+        "cluster": f"{unusual_state}master {status['master']}{count}",
         "Hosts": hosts,
-        "Applications": {a["application_name"]: a["statename"] for a in status["applications"]},
+        "Applications": applications,
         "Processes": {name: body["statename"] for name, body in named.items()},
         "places": {name: set(p["addresses"]) for name, p in named.items() if p["addresses"]},
     }

@@ -13,14 +13,15 @@ from tests.support.ui.shop import OPTIONS, Shop
 RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
 <running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
 <program name="loader"><start_sequence>1</start_sequence><wait_exit>true</wait_exit></program>
-<program name="database"><start_sequence>2</start_sequence><required>true</required>
+<program name="database"><start_sequence>1</start_sequence><requires>:loader</requires>
+<required>true</required>
 <addresses>beta, gamma</addresses><expected_loading>40</expected_loading>
 <readiness log="ready for connections"/></program>
-<program name="cache"><start_sequence>2</start_sequence>
+<program name="cache"><start_sequence>1</start_sequence><requires>:loader</requires>
 <expected_loading>10</expected_loading></program>
-<program name="web_1"><start_sequence>3</start_sequence><requires>:database</requires>
+<program name="web_1"><start_sequence>1</start_sequence><requires>:database, :cache</requires>
 <expected_loading>15</expected_loading></program>
-<program name="web_2"><start_sequence>3</start_sequence><requires>:database</requires>
+<program name="web_2"><start_sequence>1</start_sequence><requires>:database, :cache</requires>
 <addresses>beta, gamma</addresses><expected_loading>15</expected_loading></program>
 </application><application name="station"><start_sequence>1</start_sequence>
 <program name="camera"><start_sequence>1</start_sequence><instances>each</instances>

@@ -156,7 +156,7 @@ export function processActions(
   const cannotStart = disabled || surplus || (!lacksCopy(namespec) && ALREADY_RUNNING);
   const stops = where ? `The process stops on ${where}.` : "The process is not running.";
   const failure = isRequired
-    ? ` Because it is required, ${namespec.split(":")[0]} will report a major failure.`
+    ? ` Because it is required, ${namespec.split(":")[0]} will be Down or Degraded.`
     : "";
   const actions = about(namespec, [
     { label: "Start", command: "start_programs", params: { name: namespec }, off: cannotStart },

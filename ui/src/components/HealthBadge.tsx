@@ -1,5 +1,13 @@
 // The health status of the cluster or of an application, as icon, word and colour.
-import { CircleCheck, CircleX, RefreshCw, TriangleAlert } from "lucide-preact";
+import {
+  CircleCheck,
+  CircleHelp,
+  CircleMinus,
+  CircleX,
+  RefreshCw,
+  TriangleAlert,
+} from "lucide-preact";
+import { applicationState } from "../state/summary";
 import "./HealthBadge.css";
 
 const ICONS = {
@@ -7,6 +15,8 @@ const ICONS = {
   Progressing: RefreshCw,
   Degraded: TriangleAlert,
   Down: CircleX,
+  Stopped: CircleMinus,
+  Unknown: CircleHelp,
 };
 
 /** Renders nothing while the status is not known. */
@@ -19,4 +29,8 @@ export function HealthBadge({ status }: { status: keyof typeof ICONS | undefined
       {status}
     </span>
   );
+}
+
+export function ApplicationState({ name }: { name: string }) {
+  return <HealthBadge status={applicationState(name)} />;
 }

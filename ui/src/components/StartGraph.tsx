@@ -11,6 +11,7 @@ import type { Graph, GraphEdge, GraphNode } from "../state/graph";
 import { linkToDetail, linkWith, query } from "../state/route";
 import { stateOf } from "../state/summary";
 import { ProcessState, placesText } from "../views/Processes";
+import { ApplicationState } from "./HealthBadge";
 import { State } from "./text";
 import "./StartGraph.css";
 
@@ -190,6 +191,7 @@ function Single({ node, reasons }: NodeProps) {
   const body = processes.get(name)?.body;
   const reason = reasons.get(name);
   const state = isProcess ? body?.statename : applications.get(name)?.statename;
+  const processState = body ? <ProcessState body={body} /> : <State name="UNKNOWN" />;
   const facts = [
     reason?.required && "required",
     reason?.wait_exit && "init job",
@@ -205,7 +207,7 @@ function Single({ node, reasons }: NodeProps) {
       reason={reason}
       note={state ? reasonText(reason) || facts.filter(Boolean).join(" · ") : "No host has it"}
     >
-      {body ? <ProcessState body={body} /> : <State name={state ?? "UNKNOWN"} />}{" "}
+      {isProcess ? processState : <ApplicationState name={name} />}{" "}
       <span class="quiet">{placesText(body) && `on ${placesText(body)}`}</span>
     </Card>
   );

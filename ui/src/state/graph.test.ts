@@ -40,3 +40,60 @@ test.each<[string, (n: number) => Member]>([
   expect(nodes.length).toBeLessThan(50);
   expect(nodes.flatMap((node) => (node.kind === "own" ? node.names : []))).toHaveLength(1000);
 });
+
+const steps = (...members: Member[]) =>
+  buildGraph(members).nodes.map(({ kind, names, step }) =>
+    kind === "step" ? `(${step})` : `${names} ${step}`,
+  );
+
+test("a process is one step after the last one that it requires", () => {
+  const members = [
+    member("web", 1, "a:migrate", "a:redis"),
+    member("proxy", 1, "a:web"),
+    member("migrate", 1, "a:db", "b"),
+    member("redis", 1),
+    member("db", 1),
+    member("report", 0, "a:db"),
+  ];
+  expect(steps(...members)).toEqual([
+    "b ",
+    "(Step 1)",
+    "a:db Step 1",
+    "a:redis Step 1",
+    "a:migrate Step 2",
+    "a:web Step 3",
+    "a:proxy Step 4",
+    "(No sequence)",
+    "a:report No sequence",
+  ]);
+  // The migration does not wait for Redis, although it has a later step.
+  expect(edges(...members).filter((edge) => edge.endsWith("migrate"))).toEqual([
+    "own:a:db requires own:a:migrate",
+    "outside:b requires own:a:migrate",
+  ]);
+});
+
+test("a later start sequence follows all steps that requires adds to an earlier one", () => {
+  const members = [member("web", 2), member("migrate", 1, "a:db"), member("db", 1)];
+  expect(steps(...members, member("proxy", 10)).filter((each) => each.startsWith("a:"))).toEqual([
+    "a:db Step 1",
+    "a:migrate Step 2",
+    "a:web Step 3",
+    "a:proxy Step 10",
+  ]);
+  expect(edges(...members)).toEqual([
+    "step:Step 1 sequence own:a:db",
+    "own:a:migrate sequence step:Step 3",
+    "step:Step 3 sequence own:a:web",
+    "own:a:db requires own:a:migrate",
+  ]);
+});
+
+test("processes that require each other share a step", () => {
+  expect(steps(member("x", 1, "a:y"), member("y", 1, "a:x"), member("z", 1))).toEqual([
+    "(Step 1)",
+    "a:z Step 1",
+    "a:x Step 2",
+    "a:y Step 2",
+  ]);
+});

@@ -37,6 +37,14 @@ export const applicationHealth = computed(
   () => new Map(Object.entries(clusterSummary.value.application_health)),
 );
 
+/** Returns the one state that is shown for an application, which is usually its health status. */
+export function applicationState(name: string) {
+  const status = applicationHealth.value.get(name) ?? "Unknown";
+  // An application that an operator has stopped is Healthy, which would suggest that it runs.
+  if (status === "Healthy" && applications.get(name)?.statename === "STOPPED") return "Stopped";
+  return status;
+}
+
 const healthOf = (body: ProcessBody) =>
   worstHealth(body.statename, health.get(namespecOf({ body })));
 
@@ -85,9 +93,7 @@ export const hostsDown = computed(() => {
   return hosts.names.value.filter((name) => hosts.peek(name)?.statename !== "RUNNING");
 });
 
-export function failureText(body: ApplicationBody | undefined): string {
-  return body?.major_failure ? "major failure" : body?.minor_failure ? "minor failure" : "";
-}
+const hasFailure = (body?: ApplicationBody) => body?.major_failure || body?.minor_failure;
 
 /** Returns why a process is in its state. The cause of a start does not explain a crash. */
 export function reasonOf({ body, facts }: ProcessStatus): string {
@@ -107,7 +113,7 @@ export const namesWithProblems = computed(() => {
     // The statuses show a failure before the summary has a warning about it.
     ...hostsDown.value.filter((name) => !absent.includes(name)),
     ...processCounts.value.failed.filter((name) => !intents.value.has(`process ${name}`)),
-    ...applications.names.value.filter((name) => failureText(applications.peek(name))),
+    ...applications.names.value.filter((name) => hasFailure(applications.peek(name))),
   ];
   // Some problems have no warning, such as a process on an unreachable host.
   for (const problem of clusterSummary.value.problems)

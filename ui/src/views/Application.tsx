@@ -7,7 +7,7 @@ import { applicationActions, builtInReason } from "../actions/catalogue";
 import { Availability } from "../components/Availability";
 import { copiesText } from "../components/figures";
 import { Cell, Grid } from "../components/Grid";
-import { HealthBadge } from "../components/HealthBadge";
+import { ApplicationState } from "../components/HealthBadge";
 import { Standbys } from "../components/Standbys";
 import {
   GraphLegend,
@@ -16,18 +16,16 @@ import {
   reasonText,
   StartGraph,
 } from "../components/StartGraph";
-import { Answered, Name, State } from "../components/text";
+import { Answered, Name } from "../components/text";
 import { WhatIf } from "../components/WhatIf";
 import { RuleText, Sheet } from "../detail/Panel";
 import { applications, clusterSummary, processes, revision, rulesDigest } from "../state/cluster";
 import { copiesIn } from "../state/copies";
 import { deploymentsText } from "../state/deployments";
 import { pluralize } from "../state/format";
-import { buildGraph, type GraphNode, inStartOrder } from "../state/graph";
+import { buildGraph, type GraphNode, inStartOrder, startSteps } from "../state/graph";
 import { useQuery } from "../state/query";
 import { linkTo, linkWith, query } from "../state/route";
-import { applicationHealth } from "../state/summary";
-import { Failure } from "./Applications";
 import { ProcessState, placesText, useProcessNames } from "./Processes";
 import { OwnTimeline } from "./Timeline";
 import "./Application.css";
@@ -37,32 +35,30 @@ const subjectOf = (name: string) => `${name.includes(":") ? "process" : "applica
 /** The processes in start order: all of them, or those of one node of the graph. */
 function Members({
   names,
+  steps,
   group,
   reasons,
 }: {
   names: string[];
+  steps: ReadonlyMap<string, number>;
   group?: GraphNode;
   reasons: Reasons;
 }) {
   const latest = useSignal(reasons);
   latest.value = reasons;
+  const latestSteps = useSignal(steps);
+  latestSteps.value = steps;
   const Cells = useCallback(({ name }: { name: string }) => {
     const body = processes.get(name)?.body;
     const reason = latest.value.get(name);
     const isProcess = name.includes(":");
     return (
       <>
-        <Cell>{reason && reason.start_sequence > 0 ? reason.start_sequence : "—"}</Cell>
+        <Cell>{latestSteps.value.get(name) ?? "—"}</Cell>
         <Cell title={name}>
           <Name kind={isProcess ? "process" : "application"} name={name} inGrid />
         </Cell>
-        <Cell>
-          {isProcess ? (
-            <ProcessState body={body} />
-          ) : (
-            <State name={applications.get(name)?.statename ?? "UNKNOWN"} />
-          )}
-        </Cell>
+        <Cell>{isProcess ? <ProcessState body={body} /> : <ApplicationState name={name} />}</Cell>
         <Cell>{placesText(body)}</Cell>
         <Cell title={reason?.why}>{reasonText(reason)}</Cell>
       </>
@@ -124,10 +120,8 @@ function OneApplication({ name }: { name: string }) {
     ],
     [answer.value],
   );
-  const [graph, ordered] = useMemo(
-    () => [buildGraph(members), inStartOrder(members).map((each) => each.namespec)],
-    [shape],
-  );
+  const [graph, steps] = useMemo(() => [buildGraph(members), startSteps(members)], [shape]);
+  const ordered = useMemo(() => inStartOrder(members, steps).map((each) => each.namespec), [steps]);
   const group = graph.nodes.find((node) => node.id === query.value.group);
   const sections = {
     Graph: (
@@ -142,7 +136,7 @@ function OneApplication({ name }: { name: string }) {
     ),
     Processes: (
       <Answered answer={answer}>
-        {() => <Members names={ordered} group={group} reasons={reasons} />}
+        {() => <Members names={ordered} steps={steps} group={group} reasons={reasons} />}
       </Answered>
     ),
     "What if": <WhatIf kind="application" name={name} />,
@@ -169,11 +163,7 @@ function OneApplication({ name }: { name: string }) {
             </a>
           </div>
           <p class="application-status">
-            <HealthBadge status={applicationHealth.value.get(name)} />
-            <span class="neutral">
-              <State name={body?.statename ?? "removed"} />
-            </span>
-            <Failure name={name} />
+            <ApplicationState name={name} />
           </p>
           <Progress names={names} reasons={reasons}>
             {copiesText(copiesIn(name))} running

@@ -1,12 +1,11 @@
 // The table of applications, the least healthy first.
 
-import { TriangleAlert } from "lucide-preact";
 import { applicationActions } from "../actions/catalogue";
 import { AvailabilityBar } from "../components/Availability";
 import { DataTable } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
 import { copiesColumn, usageColumns } from "../components/figures";
-import { HealthBadge } from "../components/HealthBadge";
+import { ApplicationState } from "../components/HealthBadge";
 import { progressText } from "../components/plans";
 import type { TableSpec } from "../components/tableSpec";
 import { Name, State } from "../components/text";
@@ -14,27 +13,18 @@ import { applications, clusterSummary } from "../state/cluster";
 import { copiesIn, members } from "../state/copies";
 import { query } from "../state/route";
 import {
-  applicationHealth,
-  failureText,
+  applicationState,
   filteredNames,
   listedApplications,
   processCounts,
 } from "../state/summary";
 import { hostsOf, processMeter } from "../state/usage";
 
-const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
+const WORST_FIRST = ["Down", "Degraded", "Progressing", "Healthy", "Stopped"];
 
-/** The failure flags of an application. A stopped one has none, but may have failed processes. */
-export function Failure({ name }: { name: string }) {
-  const body = applications.get(name);
+/** The number of an application's processes that are unreachable, or else that have failed. */
+function Failure({ name }: { name: string }) {
   const { failed, unreachable } = processCounts.value.byApplication.get(name) ?? {};
-  if (body?.major_failure) return <State name={failureText(body)} tone="bad" />;
-  if (failureText(body))
-    return (
-      <span class="busy">
-        <TriangleAlert /> {failureText(body)}
-      </span>
-    );
   if (unreachable) return <State name={`${unreachable} last known`} tone="unknown" />;
   return failed ? <State name={`${failed} failed`} tone="bad" /> : null;
 }
@@ -49,9 +39,6 @@ export function planText(name: string): string {
   return plan ? progressText(plan) : "";
 }
 
-const WORST_FIRST = ["Down", "Degraded", "Progressing", "Healthy"];
-
-const healthOf = (name: string) => applicationHealth.value.get(name);
 const processesOf = (name: string) => members.value.get(name) ?? [];
 
 const TABLE: TableSpec = {
@@ -67,16 +54,9 @@ const TABLE: TableSpec = {
     },
     {
       id: "health",
-      title: "Health",
-      cell: (name) => <HealthBadge status={healthOf(name)} />,
-      rank: (name) => WORST_FIRST.indexOf(healthOf(name) ?? "Healthy"),
-    },
-    {
-      id: "state",
       title: "State",
-      // Without colour: a RUNNING application can be down.
-      cell: (name) => applications.get(name)?.statename ?? "removed",
-      rank: (name) => applications.peek(name)?.statename,
+      cell: (name) => <ApplicationState name={name} />,
+      rank: (name) => WORST_FIRST.indexOf(applicationState(name)),
     },
     copiesColumn(copiesIn),
     ...usageColumns((name) => [processesOf(name)]),
@@ -109,20 +89,17 @@ export function ApplicationGrid({ names }: { names: string[] }) {
 
 export function Applications() {
   const all = query.value.find ? applications.names.value : listedApplications.value;
-  const names = filteredNames(applications, query.value, all);
+  const { state, ...others } = query.value;
+  const names = filteredNames(applications, others, all).filter(
+    (name) => !state || applicationState(name) === state,
+  );
   return (
     <section class="box">
       <FilterBar
-        states={STATES}
+        states={WORST_FIRST}
         shown={names.length}
         all={all.length}
-        rows={() =>
-          names.map((name) => [
-            name,
-            applications.peek(name)?.statename,
-            failureText(applications.peek(name)),
-          ])
-        }
+        rows={() => names.map((name) => [name, applicationState(name)])}
       />
       <ApplicationGrid names={names} />
     </section>

@@ -3,10 +3,10 @@ import { ArrowRight, Boxes, Server, ServerOff } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useMemo, useRef } from "preact/hooks";
 import type { HealthStatus } from "../../api/types";
-import { HealthBadge } from "../../components/HealthBadge";
+import { ApplicationState } from "../../components/HealthBadge";
 import { useHeldOrder, useHold } from "../../components/held";
 import { State, TONE_ICONS } from "../../components/text";
-import { applications, clusterSummary, hosts, master } from "../../state/cluster";
+import { clusterSummary, hosts, master } from "../../state/cluster";
 import { formatNumber, pluralize, SHAPES, type Tone, toneOf } from "../../state/format";
 import {
   byApplication,
@@ -21,6 +21,7 @@ import {
   worstTone,
 } from "../../state/map";
 import { linkTo, linkToDetail, linkWith, query } from "../../state/route";
+import { applicationState } from "../../state/summary";
 import { HostMarks } from "../Hosts";
 import { moveFocus, useFlights } from "./motion";
 import "./ClusterMap.css";
@@ -51,7 +52,7 @@ interface Group {
   name: string;
   members: Members;
   tone: Tone;
-  /** The state of a host, or the health status of an application. */
+  /** The state of a host, or of an application. */
   state: string;
 }
 
@@ -73,7 +74,7 @@ function applicationGroups(): Group[] {
   return [...byApplication.value].map(([name, members]) => {
     const status = statuses.get(name);
     const tone = status ? HEALTH_TONES[status] : worstTone(members);
-    return { kind: "application", name, members, state: status ?? "", tone };
+    return { kind: "application", name, members, state: applicationState(name), tone };
   });
 }
 
@@ -185,11 +186,8 @@ function ApplicationHead({ group }: { group: Group }) {
         <Boxes />
         <GroupLink group={group} />
       </h3>
-      <HealthBadge status={(group.state || undefined) as HealthStatus | undefined} />
-      <p>
-        {applications.peek(group.name)?.statename} ·{" "}
-        {pluralize(countOf(group.members), "process", "processes")}
-      </p>
+      <ApplicationState name={group.name} />
+      <p>{pluralize(countOf(group.members), "process", "processes")}</p>
     </div>
   );
 }
