@@ -22,7 +22,8 @@ pytestmark = pytest.mark.slow
 
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta", "gamma")
 WEB: Final = ("shop", "web_1")
-PROGRAMS: Final = (WEB, ("shop", "database"), ("office", "reports"), ("station", "camera"))
+LOADER: Final = ("shop", "loader")
+PROGRAMS: Final = (LOADER, WEB, ("shop", "database"), ("office", "reports"), ("station", "camera"))
 
 
 class DemoWorld(ScriptedWorld):
@@ -31,7 +32,8 @@ class DemoWorld(ScriptedWorld):
     def __init__(self, seed: int = 1) -> None:
         rules = book(RULES.format(database="beta, gamma, alpha", printer="alpha"), HOSTS)
         workload = Workload(
-            programs=dict.fromkeys(PROGRAMS, Program(autorestart="unexpected")),
+            programs=dict.fromkeys(PROGRAMS, Program(autorestart="unexpected"))
+            | {LOADER: Program(exits=True)},
             process_rules={":".join(key): rules.process(*key) for key in PROGRAMS},
             application_rules={name: rules.application(name) for name, _ in PROGRAMS},
         )

@@ -137,7 +137,6 @@ def test_demo_shows_all_kinds_of_programs_and_exits_after_its_time_limit(
         r">>> +the cluster is Healthy",
         LOADED,
         r"event +office:reports +RUNNING",
-        r"event +office:reports +STOPPED",
         r"application +station +RUNNING",
     ):
         assert re.search(shown, demo.text(), re.M), f"{shown}\n{demo.text()}"
@@ -147,7 +146,7 @@ def test_demo_shows_all_kinds_of_programs_and_exits_after_its_time_limit(
     demo.check_nothing_left()
 
 
-def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
+def test_demo_prints_the_events_of_a_failover_and_ends_with_the_recovery(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
     demo = Demo(tmp_path, "--pause", "0.5")
@@ -164,14 +163,14 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
         r">>> +the database is ready, so Supvisors has started shop:web_2",
         r">>> +the demo brings beta back",
         r"address +beta +RUNNING",
-        r"event +office:reports +STOPPED",
-        r"supvisors .*CONCILIATION",
-        r">>> +the demo has resolved the conflict",
-        r">>> +the cluster is Healthy",
     )
+    last_steps = re.findall(r">>> +(.*)", demo.text())[-3:-1]
+    assert last_steps == ["the demo brings beta back", "the cluster is Healthy"]
+    assert not demo.has("CONCILIATION")
     demo.check_order("the demo kills beta", "the cluster is Degraded", "now runs on gamma")
     demo.check_order(*in_order)
-    demo.check_order(r"supvisors .*OPERATION", r"event +office:reports +STOPPED")
+    demo.check_order(r"supvisors .*OPERATION", "the demo kills beta")
+    demo.check_order(LOADED, r"health +shop:database +WAITING")
     for host in ("beta", "gamma"):
         demo.check_order(
             rf"health +shop:database +WAITING +on {host}",

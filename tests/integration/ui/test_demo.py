@@ -21,7 +21,7 @@ from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.messages import phrase
 from tests.support.tree import ROOT
 from tests.support.ui.browser import SMALL_TARGETS, VIEWS, Tab, profile
-from tests.support.web.harness import succeed
+from tests.support.web.harness import Caller, succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")
 
@@ -78,6 +78,8 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         made.find("the cluster is Healthy\n.*all demo steps are done.*start office:printer")
         failed = run("start", "office:printer", "-c", made.find(r" -c (\S+)"))
         assert failed.returncode == 1, failed
+        port, token = re.findall(r":(\d+)/#token=(.*)", made.link)[0]
+        assert Caller(int(port), token).post("programs/office:reports/stop", {}).status == 200
         event_port = int(made.find(r"The event port is (\d+)"))
         assert f"event_port = {event_port}" in Path(made.find(r" -c (\S+)")).read_text()
         yield made
@@ -121,8 +123,28 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     read("RUNNING on gamma: moved from beta, which stopped responding")
     # Who stopped it?
     click("office:reports")
-    read("STOPPED on alpha: .*ann")
+    read("STOPPED on alpha: .*visitor")
     assert "token" not in page.url
+
+
+def test_demo_timeline_has_no_row_about_a_gap(context: BrowserContext, demo: RunningDemo) -> None:
+    """A gap passes every filter, and this one leaves only a few rows."""
+    tab = Tab(context, demo.link, "timeline?process=station:camera&host=beta&state=RUNNING")
+    tab.wait_answered()
+    expect(tab.grid("Timeline")).to_contain_text(re.compile("RUNNING.*RUNNING"))
+    expect(tab.grid("Timeline")).not_to_contain_text("missing")
+
+
+def test_demo_shop_starts_in_the_order_of_its_requires(
+    context: BrowserContext, demo: RunningDemo
+) -> None:
+    tab = Tab(context, demo.link, "application?name=shop")
+    titles = ["loader Step 1", "database Step 2", "web_1 Step 3", "web_2 Step 3"]
+    expect(tab.main.locator(".graph-title")).to_have_text(titles)
+    expect(tab.main.locator(".graph-edge.requires")).to_have_count(3)
+    tab.main.get_by_role("link", name="Processes").click()
+    steps = "1shop:loader.*2shop:database.*3shop:web_1.*3shop:web_2"
+    expect(tab.grid("Start sequence")).to_contain_text(re.compile(steps))
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
 from supvisors.cli.demo.servers import PROGRAM, find_server
 from supvisors.cli.demo.shop import NARRATION_FILE, add_token, configure_shop
-from supvisors.cli.demo.tour import DEMO_USER, STEP_TIMEOUT_S, DemoTour
+from supvisors.cli.demo.tour import STEP_TIMEOUT_S, DemoTour
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
@@ -77,9 +77,9 @@ def demo(
     """Run a temporary demo cluster on this machine.
 
     Each host is a real supervisord with a Supvisors agent and sample programs. In the web UI, you
-    watch the demo kill a host so that its database moves to another host, stop a program, and
-    resolve a conflict caused by a program that runs twice. The database needs a few seconds to
-    become ready, and the web servers wait for it, both at the start and after the failover.
+    watch the demo kill a host so that its database moves to another host, and then bring the
+    host back. The database needs a few seconds to become ready, and the web servers wait for it,
+    both at the start and after the failover.
 
     On a terminal, the demo waits until you open the web UI or press Enter before it kills the host.
 
@@ -141,8 +141,9 @@ async def _tour_in_web_ui(
     first = running[0]
     _print_title(console, running)
     url = f"http://127.0.0.1:{first.http_port}"
-    link = f"{url}/#token={add_token(running, 'visitor')}"
-    async with Commands(url, token=add_token(running, DEMO_USER)) as client:
+    token = add_token(running, "visitor")
+    link = f"{url}/#token={token}"
+    async with Commands(url, token=token) as client:
         tour = DemoTour(
             running, client, partial(_narrate, console, first), pause_s, has_web_ui=True
         )

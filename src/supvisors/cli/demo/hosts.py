@@ -16,10 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final
-from xmlrpc.client import ServerProxy
-
-from supervisor.xmlrpc import SupervisorTransport
+from typing import Final
 
 from supvisors.cli.demo import reaper
 from supvisors.cli.demo.servers import NatsServers, ServerEndpoint
@@ -91,10 +88,8 @@ class SupervisordHost:
         return self.directory / "supervisord.conf"
 
     @property
-    def supervisor(self) -> Any:
-        """An XML-RPC proxy for the `supervisor` namespace of the host's supervisord."""
-        transport = SupervisorTransport(None, None, f"unix://{self.directory}/supervisor.sock")
-        return ServerProxy("http://127.0.0.1", transport=transport).supervisor
+    def state_dir(self) -> Path:
+        return self.directory / "state"
 
     def write(self, address_list: str, rest: str) -> None:
         """Write `supervisord.conf`; `rest` holds further `[supvisors]` options, then programs."""

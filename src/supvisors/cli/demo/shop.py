@@ -40,7 +40,7 @@ SCRIPTS: Final = {
 RULES: Final = """\
 <root>
   <model name="web">
-    <start_sequence>2</start_sequence>
+    <start_sequence>1</start_sequence>
     <requires>:database</requires>
     <expected_loading>15</expected_loading>
   </model>
@@ -53,7 +53,8 @@ RULES: Final = """\
       <wait_exit>true</wait_exit>
     </program>
     <program name="database">
-      <start_sequence>2</start_sequence>
+      <start_sequence>1</start_sequence>
+      <requires>:loader</requires>
       <addresses>{database}</addresses>
       <expected_loading>40</expected_loading>
       <readiness log="ready for connections"/>
@@ -109,7 +110,7 @@ def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: b
     lines = [f"http_port = {host.http_port}"] if has_web_ui else []
     lines += [
         "rules_file = %(here)s/rules.xml",
-        "state_dir = %(here)s/state",
+        f"state_dir = %(here)s/{host.state_dir.name}",
         "synchro_timeout = 60",
     ]
     for application, scripts in SCRIPTS.items():
@@ -131,5 +132,5 @@ def add_token(hosts: Sequence[SupervisordHost], name: str) -> str:
     """Create an administrator token that is valid on all hosts, and return it."""
     token, record = new_token(name, Role.ADMIN, 0)
     for host in hosts:
-        TokenStore(str(host.directory / "state")).add(record)
+        TokenStore(str(host.state_dir)).add(record)
     return token

@@ -1,7 +1,7 @@
-"""The steps of the demo: an ordered start, a failover, a manual stop and a conflict.
+"""The steps of the demo: an ordered start, a failover, and the return of the failed host.
 
-The user may send any command to the cluster during the tour. If that makes a step fail, the tour
-reports the failure and continues with the next step.
+The user may send any command to the cluster during the tour. If that makes the failover step
+fail, the tour reports the failure and ends.
 """
 
 from __future__ import annotations
@@ -14,14 +14,12 @@ import sys
 from collections.abc import Callable, Sequence
 from http.client import HTTPConnection
 from typing import Final
-from xmlrpc.client import Fault
 
 from supvisors.api.results import StatusBody
 from supvisors.cli.demo.hosts import SupervisordHost
 from supvisors.client.commands import CommandFailed, Commands
+from supvisors.supervision import event_marker
 
-#: The name of the token with which the demo sends its commands to the HTTP server.
-DEMO_USER: Final = "ann"
 POLL_S: Final = 0.2
 USER_POLL_S: Final = 0.5
 #: How long the tour waits for the cluster to reach an expected state.
@@ -99,8 +97,6 @@ class DemoTour:
         self._announce = announce
         self._pause_s = pause_s
         self._has_web_ui = has_web_ui
-        # Without the HTTP server there is no token, and therefore no user name.
-        self._actor = f"the user {DEMO_USER}" if has_web_ui else "the demo"
 
     async def wait_until(self, condition: Callable[[StatusBody], object]) -> StatusBody:
         """Poll the cluster's status until it meets a condition, and return it.
@@ -116,7 +112,7 @@ class DemoTour:
                 await asyncio.sleep(POLL_S)
 
     async def run(self) -> None:
-        """Run each step once. With a single host, leave out the failover and the conflict."""
+        """Run each step once. With a single host, leave out the failover."""
         start = self._follow_database(WEB_SERVERS)
         if _is_interactive():
             await start
@@ -124,18 +120,15 @@ class DemoTour:
         else:
             pause_s, _ = await asyncio.gather(self._first_pause_s(), start)
 
-        steps = [self._failover, self._stop, self._conflict]
-        if len(self._hosts) <= 1:
-            steps = [self._stop]
-        for step in steps:
+        if len(self._hosts) > 1:
             try:
                 await self.wait_until(_is_stable)
                 await asyncio.sleep(pause_s)
-                await step(await self.wait_until(_is_stable))
-            except (CommandFailed, Fault, OSError) as error:
+                await self._failover(await self.wait_until(_is_stable))
+            except OSError as error:
                 why = str(error) or "the cluster did not reach the expected state in time"
                 self._announce(f"the demo skips a step: {why}")
-            pause_s = self._pause_s
+
         await self._announce_health("Healthy")
         self._describe(
             "all demo steps are done; the hosts keep running until you press Ctrl-C",
@@ -207,10 +200,6 @@ class DemoTour:
             )
             self._announce(f"the database is ready, so Supvisors has started {names}")
 
-    async def _stop(self, _status: StatusBody) -> None:
-        await self._client.stop_programs("office:reports")
-        self._describe(f"{self._actor} has stopped office:reports", "click it under Processes")
-
     async def _failover(self, status: StatusBody) -> None:
         database_hosts = _running_hosts(status, "database")
         lost = next(
@@ -224,19 +213,8 @@ class DemoTour:
         await self._follow_database(lost_servers, lost.name)
         await asyncio.sleep(2 * self._pause_s)
         self._announce(f"the demo brings {lost.name} back")
+        # After a kill, the timeline normally shows a gap, because events may have been lost.
+        # None were lost here: the demo killed the host while nothing was starting or stopping.
+        with contextlib.suppress(FileNotFoundError):  # the user had shut the host down
+            event_marker.mark_complete(str(lost.state_dir))
         lost.start()
-
-    async def _conflict(self, status: StatusBody) -> None:
-        other = min(self._hosts, key=lambda host: host.name in _running_hosts(status, "web_1"))
-        await asyncio.to_thread(other.supervisor.startProcess, "shop:web_1")
-        await self.wait_until(lambda now: now["supvisors"]["statename"] == "CONCILIATION")
-        self._describe(
-            f"a second copy of shop:web_1 was started manually on {other.name}", "look at Problems"
-        )
-        await asyncio.sleep(2 * self._pause_s)
-        await self._client.conciliate(strategy="INFANTICIDE")
-        await self.wait_until(_is_stable)
-        self._describe(
-            f"{self._actor} has resolved the conflict by keeping the oldest copy",
-            "look at the Timeline",
-        )
