@@ -132,6 +132,7 @@ nav:
       - HTTP API: docs/http-api.md
       - XML-RPC: docs/xml-rpc.md
       - XML rules: docs/rules.md
+      - Classic options: docs/classic-options.md
       - Glossary: docs/glossary.md
       - Guarantees: docs/guarantees.md
       - Known issues: docs/known-issues.md

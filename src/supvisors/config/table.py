@@ -460,7 +460,7 @@ OPTIONS: Final = (
         default_text="all hosts",
         details=(
             "See [Restrict control to some "
-            "hosts](configuration.md#restrict-control-to-some-hosts). If `cluster` is `star` or "
+            "hosts](many-hosts.md#restrict-control-to-some-hosts). If `cluster` is `star` or "
             "lists NATS servers, this option is required and must list 1, 3, 5 or 7 hosts."
         ),
     ),
@@ -526,7 +526,7 @@ OPTIONS: Final = (
         default_text="all directors",
         details=(
             "Startup waits only for these hosts, so [the others can be switched "
-            "off](configuration.md#let-consoles-be-switched-off). Each must be a director."
+            "off](configuration.md#let-workstations-be-switched-off). Each must be a director."
         ),
     ),
     Option(

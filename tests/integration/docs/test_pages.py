@@ -44,8 +44,11 @@ LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml
 
 
 def _text(page: Path) -> str:
-    """Return a page without the parts that test_client_installation.py runs."""
-    if page.name == "event-interface.md":
+    """Return a page without the parts that the tests of installations run.
+
+    These are test_client_installation.py, and tests/release/package/test_install_page.py.
+    """
+    if page.name in ("event-interface.md", "nats.md"):
         return BLOCK.sub(lambda block: "" if block[1] == "sh" else block[0], page.read_text())
     if page.name not in ("python-client.md", "java-client.md"):
         return page.read_text()

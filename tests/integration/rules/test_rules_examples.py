@@ -248,10 +248,10 @@ def kill(hosts: LiveCluster, name: str, expected: set[str]) -> dict[str, list[st
     return settle(hosts, others, expected)
 
 
-#: The name, sections, default and example of each option in the reference.
+#: The name, sections, default and example of each option in the two references.
 OPTIONS = re.findall(
     r"^### `(\w+)`$.*?^- Section: (.*?)\n- Default: (.*?)\n- Example: `(.*?)`$",
-    (ROOT / "docs/program-options.md").read_text(),
+    "".join((ROOT / f"docs/{name}-options.md").read_text() for name in ("program", "classic")),
     re.M | re.S,
 )
 

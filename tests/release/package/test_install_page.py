@@ -1,4 +1,4 @@
-"""Every command of docs/install.md works, for a user with sudo on an empty Debian host."""
+"""The commands that install Supvisors or NATS work for a user with sudo on an empty Debian host."""
 
 from __future__ import annotations
 
@@ -10,13 +10,15 @@ import pytest
 
 from tests.support.debian.hosts import MARKS, Host, debian_hosts
 from tests.support.debian.install_page import PAGE, REMOVE_UV, UV, UV_NEW, UV_TAKE_OVER
-from tests.support.debian.pages import copy_checkout, run_page, steps
+from tests.support.debian.pages import copy_checkout, run_page, sections, steps
+from tests.support.tree import ROOT
 
 pytestmark = MARKS
 
 DEBIAN = "Install the Debian package"
 EXISTING = "Install into the environment of your supervisord"
 NATS = "Run a NATS server with systemd"
+NATS_PAGE = sections((ROOT / "docs" / "nats.md").read_text())
 UPGRADE = "Upgrade"
 REMOVE_DEBIAN = "Remove the Debian package"
 
@@ -36,7 +38,8 @@ def follow(host: Host, title: str) -> None:
 def test_every_section_with_commands_has_a_test() -> None:
     titles = {title for title, text in PAGE.items() if steps(text)}
     with_uv = {UV, UV_TAKE_OVER, UV_NEW, REMOVE_UV}
-    assert titles == {DEBIAN, EXISTING, NATS, UPGRADE, REMOVE_DEBIAN, *with_uv}
+    assert titles == {DEBIAN, EXISTING, UPGRADE, REMOVE_DEBIAN, *with_uv}
+    assert {title for title, text in NATS_PAGE.items() if steps(text)} == {NATS}
 
 
 def test_a_normal_user_builds_installs_and_removes_the_package(host: Host) -> None:
@@ -65,7 +68,7 @@ def test_systemd_unit_runs_and_reloads_a_nats_server(host: Host) -> None:
     host.write("/usr/local/bin/nats-server", server.read_bytes())
     host.run("chmod +x /usr/local/bin/nats-server")
     host.write("/etc/nats/nats-server.conf", "jetstream { store_dir: /var/lib/nats }\n")
-    follow(host, NATS)
+    run_page(host, NATS_PAGE[NATS], user="admin", directory="checkout")
     assert host.run("systemd-analyze verify /etc/systemd/system/nats-server.service") == ""
     host.wait_for("journalctl --unit nats-server | grep 'Server is ready'")
     host.run("test -d /var/lib/nats/jetstream; pgrep -u nats nats-server")

@@ -1,4 +1,4 @@
-"""The generated option reference, docs/options.md."""
+"""The generated option references, docs/options.md and the end of docs/classic-options.md."""
 
 from __future__ import annotations
 
@@ -17,10 +17,15 @@ def test_the_committed_reference_is_current() -> None:
     assert is_current, "docs/options.md is out of date: run 'make fmt' to regenerate it"
 
 
+def test_the_committed_reference_of_classic_options_is_current() -> None:
+    is_current = option_reference.CLASSIC_TARGET.read_text() == option_reference.classic_source()
+    assert is_current, "docs/classic-options.md is out of date: run 'make fmt' to regenerate it"
+
+
 def test_the_reference_shows_every_option_with_its_real_default() -> None:
-    entries = re.findall(
-        r"^### `(.+?)`$.*?^- Default: (.*?)$", option_reference.source(), re.M | re.S
-    )
+    _, classic = option_reference.classic_source().split(option_reference.CLASSIC_MARKER)
+    text = option_reference.source() + classic
+    entries = re.findall(r"^### `(.+?)`$.*?^- Default: (.*?)$", text, re.M | re.S)
     shown = dict(entries)
     assert "xmlrpc_commands" in shown
     for option in ALL_OPTIONS:
