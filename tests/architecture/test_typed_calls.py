@@ -23,5 +23,4 @@ def test_only_the_methods_of_supervisord_itself_are_called_by_name() -> None:
         for statement in ast.parse(file.read_text()).body
         if any(map(is_untyped, ast.walk(statement)))
     ]
-    # The demo imports a proxy for the `supervisor` namespace of its own hosts.
-    assert sorted(found) == [("hosts.py", "import"), ("server.py", "call_supervisor")]
+    assert sorted(found) == [("server.py", "call_supervisor")]
