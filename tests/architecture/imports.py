@@ -16,7 +16,7 @@ from dataclasses import dataclass
 #: Standard library modules that pure packages may import.
 PURE = frozenset(
     "__future__ abc bisect collections contextlib dataclasses difflib enum functools heapq "
-    "ipaddress itertools json math operator re string types typing".split()
+    "ipaddress itertools json math operator re shlex string types typing".split()
 )
 
 

@@ -197,7 +197,7 @@ def test_changes_nothing_when_the_disk_fills_up_at_any_step(tmp_path: Path) -> N
                 break
             assert "No space left" in done.stderr
             assert snapshot(disk.path) == before
-        assert pages >= 4, "the key and three files"
+        assert pages >= 3, "the key and two files"
 
 
 @pytest.mark.parametrize(("mode", "has_logs"), [(0o755, True), (0o1777, False)])

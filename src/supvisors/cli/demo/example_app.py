@@ -21,7 +21,7 @@ from typing import Final
 WEB_ADDRESS: Final = ("127.0.0.1", 8470)
 DATABASE_ADDRESS: Final = ("127.0.0.1", 8471)
 TIMEOUT_S: Final = 5
-_HEALTH: Final = "http=http://{}:{}/health".format(*WEB_ADDRESS)
+_HEALTH: Final = "http://{}:{}/health".format(*WEB_ADDRESS)
 RULE_OPTIONS: Final = {
     "database": ("readiness = log=listens",),
     "web": ("requires = :example_db", f"readiness = {_HEALTH}", f"liveness = {_HEALTH}"),
