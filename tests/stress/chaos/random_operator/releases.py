@@ -81,7 +81,7 @@ class Release:
     def liveness_path(self) -> str:
         """The path that the liveness check requests from the web server, or '' if there is none."""
         check = self.sections["program:web"].get("liveness", "").partition(" ")[0]
-        return check.partition(f"http={_WEB_URL}")[2]
+        return check.partition(_WEB_URL)[2]
 
     def programs(self) -> Iterator[Program]:
         if address := self.group.get("floating_address"):
@@ -198,7 +198,7 @@ def _change_check(release: Release, rng: random.Random) -> None:
     if "liveness" in web and rng.random() < 0.3:
         del web["liveness"]
     else:
-        web["liveness"] = f"http={_WEB_URL}/health?{release.number} period=2"
+        web["liveness"] = f"{_WEB_URL}/health?{release.number} period=2"
 
 
 def _change_address(release: Release, rng: random.Random) -> None:
