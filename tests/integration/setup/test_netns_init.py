@@ -142,6 +142,7 @@ def example_on(name: str) -> dict[str, list[str]]:
 @pytest.mark.long("live-long")
 def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hosts) -> None:
     hosts.form_cluster()
+    assert [file for host in hosts.by_name.values() for file in host.directory.glob("*.xml")] == []
     hosts.wait_running({**example_on("alpha"), "mine:mine": list(NAMES)}, *NAMES)
     hosts.wait_operation()
     pid = hosts.by_name["alpha"].info("example:example_web")["pid"]
@@ -260,7 +261,6 @@ def test_user_program_fails_over_after_following_the_advice_of_init(hosts: Hosts
 
     gamma = hosts.by_name["gamma"]
     hosts.run("alpha", "cluster", "remove", "beta")  # or alpha would be left without a quorum
-    hosts.run("gamma", "cluster", "leave")
+    hosts.run("gamma", "cluster", "leave", "--force")  # mine.conf stays, and would start a copy
     assert gamma.conf.read_text() == PLAIN + INCLUDE
     assert os.listdir(gamma.directory / "conf.d") == ["mine.conf"]
-    assert not (gamma.directory / "supvisors-rules.xml").exists()

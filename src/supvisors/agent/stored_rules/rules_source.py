@@ -172,8 +172,9 @@ class RulesSource:
         return replace(restored, digest=rules.digest) if rules is not None else None
 
     def stored_text(self) -> bytes | None:
-        """Return the text of the stored rules, or None if there are none."""
-        return text_of(self.stored) if self.stored.timestamp else None
+        """Return the stored XML rules, or None if all stored rules come from options."""
+        has_xml = self.stored.timestamp and self.stored.file not in NO_XML
+        return text_of(self.stored) if has_xml else None
 
     def _active(self) -> ClusterRules:
         return (self.parse(self.stored) if self.stored.timestamp else None) or self._file_rules
