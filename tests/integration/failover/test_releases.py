@@ -843,11 +843,17 @@ def test_preview_shows_changed_options_and_history_keeps_their_names_and_the_use
             "/%(program_name)s2.log\n",
         )
 
-        history = shop.run("history", "--verbose")
+        history = shop.run("history")
         assert_mentions(history, "by alice", "changes directory, environment, stdout_logfile")
+        assert "_deployment" not in history
+
+        history += shop.run("history", "--verbose")
         assert "secret" not in output + history
         assert "release2" not in history + str(shop.record())
         assert not re.search(r"\b[0-9a-f]{12}\b", output + history), "a digest of the rules"
+
+        shop.write(other=f"{blog(3)}liveness = http://localhost:1/?key=secret header=Key:secret\n")
+        assert "secret" not in shop.update("--dry-run") + shop.update("--dry-run", "--json")
 
 
 def test_failure_of_a_new_check_shows_no_output_from_before_the_update(tmp_path: Path) -> None:

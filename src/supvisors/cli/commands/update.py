@@ -34,6 +34,8 @@ from supvisors.domain.deployments import DeploymentState, Relation
 from supvisors.text.plain_text import printable
 
 _KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
+#: The keys of a `RereadBody` that `--json` omits.
+_PRIVATE_KEYS: Final = ("rules", "definitions", "digest")
 #: The warnings that the result of a deployment repeats, because they may be its consequence.
 _RELATED_WARNINGS: Final = (
     "host_outdated",
@@ -95,7 +97,8 @@ def update(
 
     named = ",".join(only or ())
     excluded = ",".join(without or ())
-    preview = _preview(agent, named, excluded)
+    # Without the user's name, the history does not list the preview as a command.
+    preview = _preview(server.connect(conf), named, excluded)
 
     if dry_run or not as_json:
         _print_preview(agent, preview, as_json=as_json)
@@ -226,7 +229,13 @@ def _print_json(body: dict[str, object]) -> None:
 
 
 def _as_json(preview: PreviewBody) -> dict[str, object]:
-    return {**preview, "absent": list(preview["skipped"])}
+    """Return the preview for a CI log. The rule options and the digests could reveal secrets."""
+    hosts = {
+        name: {key: value for key, value in body.items() if key not in _PRIVATE_KEYS}
+        for name, body in preview["hosts"].items()
+    }
+    public = {key: value for key, value in preview.items() if key != "digest"}
+    return {**public, "hosts": hosts, "absent": list(preview["skipped"])}
 
 
 def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -> None:

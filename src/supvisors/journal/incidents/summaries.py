@@ -225,9 +225,13 @@ def _plan_failure(incident: Incident) -> str:
 
 
 def _update_result(incident: Incident) -> tuple[str, str]:
-    """Return an update's title and its reason, which a failed update has in parentheses."""
-    if found := re.fullmatch(r"([^(]*) \((.*)\)(.*)", incident.title):
-        return found[1] + found[3], found[2]
-
+    """Return an update's title, and the reason for its result followed by who has requested it."""
     milestones = [entry for entry in incident.entries if entry.kind == "update"]
-    return incident.title, milestones[-1].why
+    title = incident.title
+    reasons = [entry.why for entry in reversed(milestones)]
+
+    # A failed update has its reason in parentheses.
+    if found := re.fullmatch(r"([^(]*) \((.*)\)(.*)", title):
+        title = found[1] + found[3]
+        reasons.insert(0, found[2])
+    return title, "; ".join(filter(None, dict.fromkeys(reasons)))

@@ -27,12 +27,14 @@ _PLAIN_OPTIONS: Final = frozenset(
     "stdout_logfile_backups stdout_logfile_maxbytes stdout_syslog stopasgroup stopsignal "
     "stopwaitsecs umask user".split()
 )
-#: A generated password may contain a slash too, but hardly without a capital letter. So a relative
-#: path is recognised only in lower case.
-_PATH: Final = re.compile(r"(?:~|\.{1,2}|%\(\w+\)s)?/[\w./%()-]*|[a-z\d_.-]+/[a-z\d_./-]*")
-_URL_PATH: Final = re.compile(r"(?i)http=(?:https?://[^/?#]*|%\(\w+\)s)?([^?#]*)")
-#: The arguments of a check whose values may be secret, apart from its URL.
-_PRIVATE_ARGUMENTS: Final = ("header", "log")
+#: A generated password may contain a slash too, and may even begin with one. So the first
+#: directory of an absolute path must be in lower case, as all usual ones are.
+_PATH: Final = re.compile(r"(?:/[a-z][a-z\d_.-]*|~|\.\.?|%\(\w+\)s)(?:/[\w./%()+:@-]*)")
+#: Any other relative path is recognised by its type of file.
+_FILE: Final = re.compile(r"[\w./+-]+\.(?:py|sh|jar|js|rb|php|conf|ini|json|toml|ya?ml)")
+_URL_PATH: Final = re.compile(r"(?i)(?:http=)?(?:https?://[^/?#]*|%\(\w+\)s)([^?#]*)")
+#: The arguments of a check that hold no secret. The others are its URL, `header` and `log`.
+_PUBLIC_ARGUMENT: Final = re.compile(r"(?!http=|header=|log=)[a-z_]+=[\w.:%()\[\]-]*")
 _HIDDEN: Final = "changes in a part that is not shown"
 
 
@@ -100,7 +102,7 @@ def _differing(old: list[str], new: list[str], show: Callable[[str], str]) -> st
         return _HIDDEN
 
     text = f"{before or '(none)'} -> {after or '(none)'}"
-    if not all((*removed, *added)):
+    if not all((*removed, *added)) or not set(removed).isdisjoint(added):
         text += f", and {_HIDDEN}"
     return text
 
@@ -112,8 +114,8 @@ def _words(command: str) -> list[str]:
 
 def _as_path(word: str) -> str:
     """Return a word, or the value of an argument such as `--chdir=/srv`, if that is a path."""
-    value = word.partition("=")[2] or word
-    return value if _PATH.fullmatch(value) else ""
+    value = word.partition("=")[2].lstrip("\"'") or word
+    return value if _PATH.fullmatch(value) or _FILE.fullmatch(value) else ""
 
 
 def _arguments(check: str) -> list[str]:
@@ -127,4 +129,4 @@ def _public_argument(argument: str) -> str:
     """Return an argument of a check, only the path if it is a URL, or '' if it may be secret."""
     if url := _URL_PATH.match(argument):
         return url[1] or "/"
-    return "" if argument.partition("=")[0] in _PRIVATE_ARGUMENTS else argument
+    return argument if _PUBLIC_ARGUMENT.fullmatch(argument) else ""
