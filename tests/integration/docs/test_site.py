@@ -105,6 +105,7 @@ def test_pages_and_search_pass_accessibility_checks(
         page.get_by_title("Copy to clipboard").first.click()
         expect(page.locator(".md-dialog")).to_contain_text("Copied")
         expect(page.locator(".md-dialog--active")).to_have_count(0)
+        page.wait_for_function("!document.getAnimations().length")  # the dialog fades out
         faults += axe_violations(page)
 
         page.keyboard.press("/")
