@@ -202,7 +202,7 @@ def test_why_shows_an_operator_stop_of_an_unmanaged_process(
         "web:db FATAL on alpha, beta",
         "wanted stopped, until an operator starts it (by beta: request 3)",
         "restarts 2",
-        "rule none: its group is not in the rules file",
+        "rule none: its group does not have the option failover",
     ]
 
 

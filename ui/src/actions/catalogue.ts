@@ -120,8 +120,7 @@ function moveAction(namespec: string): Untitled {
     off:
       disabledProcessReason(namespec) ||
       (!places.length && NOT_RUNNING) ||
-      (!managed.value.has(namespec.split(":")[0] ?? "") &&
-        "the process is not in the rules file") ||
+      (!managed.value.has(namespec.split(":")[0] ?? "") && "the process is not managed") ||
       (Math.max(places.length, copiesOf(namespec).expected ?? 0) > 1 &&
         "the process has several copies"),
   };

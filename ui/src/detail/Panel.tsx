@@ -79,7 +79,7 @@ export function RuleText({ rule }: { rule: Rule | undefined }) {
   if (!rule?.managed)
     return (
       <p>
-        This application is not in the rules file. Supvisors shows its state, but does not start or
+        This application has no option failover. Supvisors shows its state, but does not start or
         move its processes automatically.
       </p>
     );

@@ -53,7 +53,7 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
                 "Desired state":
                   why.managed || why.wanted !== "auto"
                     ? (WANTED[why.wanted] ?? why.wanted)
-                    : "not in the rules file, so Supervisor controls it",
+                    : "no option failover, so Supervisor controls it",
                 "Requested by": ["stopped", "disabled", "surplus"].includes(why.wanted)
                   ? why.wanted_why
                   : "",

@@ -564,9 +564,8 @@ def _check_managed(context: CommandContext, application: str) -> None:
     if not context.rules.is_managed(application):
         raise CommandRejectedError(
             "FAILED",
-            f"{application} is not managed: the rules file does not define its start and stop "
-            f"order. Add it to the rules file, or use '{application}:*' to start or stop its "
-            "processes directly",
+            f"{application} is not managed, so it has no start and stop order. Give it the option "
+            f"failover, or use '{application}:*' to start or stop its processes directly",
         )
 
 
@@ -577,7 +576,7 @@ def _check_sequence(context: CommandContext, application: str) -> None:
         raise CommandRejectedError(
             "FAILED",
             f"no process of {application} has a start_sequence above 0, so nothing would start. "
-            f"Hint: set start_sequence in the rules file, or start '{application}:*'",
+            f"Hint: set start_sequence in its rules, or start '{application}:*'",
         )
 
 

@@ -147,8 +147,8 @@ class StateVerifier:
         running = _hosts(copies, UP_STATES)
         idle = [host for host in _hosts(copies, _DOWN) if host not in running]
         note = (
-            f"{self._name} is not running on {listed(idle)}. The program is not listed in "
-            "the rules file, so 'supvisors start' starts it on one host only. Run 'supvisors "
+            f"{self._name} is not running on {listed(idle)}. The program is not "
+            "managed, so 'supvisors start' starts it on one host only. Run 'supvisors "
             f"start {self._name} --host HOST' for each other host that should run it"
         )
         return [note] if running and idle else []

@@ -52,7 +52,7 @@ def check(
     It also verifies that the Python interpreter of the running or installed supervisord can import
     Supvisors. Otherwise supervisord would exit on its next start or reload.
 
-    Further lines list the programs in the rules file that would not move to another host if theirs
+    Further lines list the managed programs that would not move to another host if theirs
     were lost, with the reason and the fix. These lines are not errors.
 
     The exit status is 1 if there are errors, and 0 otherwise. The command starts no program and

@@ -84,7 +84,7 @@ def show(
         typer.Argument(
             metavar="NAME",
             show_default=False,
-            help="An application or a program. The default is all applications in the rules file.",
+            help="An application or a program. The default is all managed applications.",
             autocompletion=complete_name,
         ),
     ] = "",

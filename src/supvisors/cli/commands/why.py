@@ -200,7 +200,7 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
     managed = (
         describe_rule(found["rule"])
         if found["managed"]
-        else "none: its group is not in the rules file"
+        else "none: its group does not have the option failover"
     )
     yield "rule", managed
 

@@ -392,8 +392,8 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
 
 
 UNMANAGED = (
-    "cron is not managed: the rules file does not define its start and stop order. Add it to the "
-    "rules file, or use 'cron:*' to start or stop its processes directly"
+    "cron is not managed, so it has no start and stop order. Give it the option failover, or use "
+    "'cron:*' to start or stop its processes directly"
 )
 
 
@@ -423,7 +423,7 @@ UNMANAGED = (
             ["", "web", True],
             "FAILED",
             "no process of web has a start_sequence above 0, so nothing would start. Hint: set "
-            "start_sequence in the rules file, or start 'web:*'",
+            "start_sequence in its rules, or start 'web:*'",
         ),
         (
             CONTEXT,
