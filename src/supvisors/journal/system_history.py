@@ -56,6 +56,8 @@ class _Template:
     is_failure: bool = False
 
 
+#: An update has an entry of its own, which names the user. Its preview changes nothing.
+_UPDATE_COMMANDS: Final = ("preview_deployment", "begin_deployment")
 TEMPLATES: Final[Mapping[str, _Template]] = {
     "host_state_changed": _Template("address", "{address}", "{from} → {to}", "{because}"),
     "host_lost": _Template(
@@ -178,6 +180,9 @@ class SystemHistory:
         if template is None:
             return
         facts = dict(log_entry.facts + log_entry.unlogged)
+        if facts.get("command") in _UPDATE_COMMANDS:
+            return
+
         state = facts.get("to") or facts.get("wanted") or facts.get("mode") or ""
         if facts.get("wanted") == "auto":
             is_process = ":" in str(facts["name"])

@@ -97,8 +97,7 @@ def update(
 
     named = ",".join(only or ())
     excluded = ",".join(without or ())
-    # Without the user's name, the history does not list the preview as a command.
-    preview = _preview(server.connect(conf), named, excluded)
+    preview = _preview(agent, named, excluded)
 
     if dry_run or not as_json:
         _print_preview(agent, preview, as_json=as_json)

@@ -354,12 +354,7 @@ class Grouping:
 
         if entry.code == "command_received":
             effects = _between(self._requested, entry.date_ms, entry.date_ms + EARLY_MS)
-            if effects:
-                return effects[0].incident
-
-            # The beginning of an update is rounded down to a second, so it may precede its command.
-            update = _in_progress(self._by_subject[Kind.UPDATE, ""], entry)
-            return update if update and entry.date_ms <= update.began_ms + EARLY_MS else None
+            return effects[0].incident if effects else None
 
         if entry.kind == "event" and entry.cause == CauseCode.AUTOMATIC:
             return self._ongoing(Kind.RETURN, entry.host, entry)
