@@ -33,6 +33,7 @@
         src: notes.conf.j2
         dest: "{{ conf }}"
         mode: "0644"
+      register: written
 
     - name: Update the cluster
       ansible.builtin.command: supvisors cluster update --yes --json
@@ -42,7 +43,7 @@
       failed_when: false
 
     - name: Return to the previous configuration
-      when: update.rc != 0 and state in ['not begun', 'reverted']
+      when: written.changed and update.rc != 0 and state in ['not begun', 'reverted']
       block:
         - name: Restore the file
           ansible.builtin.copy:
@@ -60,6 +61,12 @@
         - name: Update the cluster with the restored files
           ansible.builtin.command: supvisors cluster update --yes
           run_once: true
+
+    - name: Warn of programs that were stopped, and therefore not tested
+      ansible.builtin.debug:
+        msg: "not tested: {{ result.deployment.untested | join(', ') }}"
+      run_once: true
+      when: result.deployment.untested | default([]) | length > 0
 
     - name: Report a failure
       ansible.builtin.fail:

@@ -80,6 +80,8 @@ def test_site_is_released_migrated_and_reverted_without_showing_a_secret(reader:
     deploy_with_unreachable_host(reader)
     assert [step for step in steps(PAGE) if step.script not in reader.scripts] == []
 
+    repeat_interrupted_release(reader)
+    deploy_while_stopped(reader)
     restart_site(reader)
     serve_from_another_host(reader)
     assert_secrets_are_hidden(reader)
@@ -158,6 +160,24 @@ def deploy_with_unreachable_host(reader: Reader) -> None:
 
     assert "unreachable=1" in output
     assert reader.on_all_hosts(f"sha256sum {CONF}") == files
+
+
+def repeat_interrupted_release(reader: Reader) -> None:
+    """The files already have the broken release, so there is nothing to restore and to retry."""
+    reader.on_all_hosts(f"sed -i s,releases/1,releases/3, {CONF}")
+    output = reader.run("! ansible-playbook release.yml -e release=3")
+
+    assert "No module named 'missing_module'" in output
+    assert output.count("and was reverted") == 1
+    reader.run("ansible-playbook release.yml -e release=1")
+
+
+def deploy_while_stopped(reader: Reader) -> None:
+    reader.run("supvisors stop notes")
+    output = reader.run("ansible-playbook release.yml -e release=2")
+
+    assert re.search("not tested: .*notes:notes_web", output)
+    reader.run("supvisors start notes")
 
 
 def restart_site(reader: Reader) -> None:

@@ -72,7 +72,7 @@ def test_the_cluster_is_dissolved_and_one_host_serves_the_shop(hosts: Mapping[st
 
     assert_shop_has_run_only_on_alpha(hosts)
     for host in hosts.values():
-        assert "supvisors" not in host.run("ps -eww -o args")
+        assert "supvisors" not in host.run("ps -eww -o args; ls /etc/supervisor/conf.d")
 
     alpha.run(alpha.run("cut -d ' ' -f 7- /etc/cron.d/shop"))
     alpha.wait_for("grep 'orders shipped' /var/log/supervisor/shop-report.log")
