@@ -116,8 +116,28 @@ def _missing_evidence(history: History, deployment: Deployment, host: str) -> It
             yield "bad-release-succeeded", f"{deployment}, although {shown[0]} cannot work"
 
         tested_s = (at_s - runs[0].running_s) * _CLOCK_RATE_MAX
-        if at_s < min(runs[0].stopping_s, runs[0].end_s) and tested_s < deployment.healthy_time_s:
+        is_running = at_s < min(runs[0].stopping_s, runs[0].end_s)
+        if _was_stopped_by_hand(history, deployment, load, program):
+            continue
+        if is_running and tested_s < deployment.healthy_time_s:
             yield "too-early", f"{deployment} did not wait for the healthy time of {runs[0]}"
+
+
+def _was_stopped_by_hand(
+    history: History, deployment: Deployment, load: Load, program: str
+) -> bool:
+    """Return whether `supervisorctl update` has ended a program's trial, as a manual stop does."""
+    starts_s = [
+        each.at_s
+        for each in history.loads
+        if (each.host, each.release) == (load.host, load.release) and each.is_by_deployment
+    ]
+    return any(
+        (run.program, run.host, run.ending) == (program, load.host, Ending.UPDATED)
+        and deployment.began_s <= start_s <= run.start_s <= run.end_s <= load.at_s
+        for run in history.runs
+        for start_s in starts_s
+    )
 
 
 def _ignored_failures(cluster: HistoryView, deployment: Deployment) -> Iterator[_Finding]:

@@ -70,7 +70,9 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
         if not is_retry or last.was_stopped_unhealthy:
             continue
         pauses_s[previous.host] = run.start_s - _pause_start_s(cluster, slot, previous, run)
-        if leaves_after_wait(cluster, slot, previous, run):
+        if leaves_after_wait(cluster, slot, previous, run) or (
+            attempts > 0 and _returns_from_new_host(slot, previous, run)
+        ):
             pauses_s[previous.host] = math.inf  # the wait replaces the back-off of this pass
         if previous.ending is Ending.START_FAILED and run.host not in pauses_s:
             continue  # a whole pass over the hosts is one attempt
@@ -100,6 +102,15 @@ def _pause_start_s(cluster: HistoryView, slot: Slot, previous: Run, run: Run) ->
     lasts = filter(None, (s.last_ended(run.start_s) for s in cluster.members(slot.application)))
     failed = (each for each in lasts if each.has_failed and cluster.place(slot, each.host) == home)
     return min((each.end_s for each in failed), default=previous.end_s)
+
+
+def _returns_from_new_host(slot: Slot, previous: Run, run: Run) -> bool:
+    """Return whether a run follows a failed start on a host that the earlier passes had missed.
+
+    A host that was unreachable then completes the pass later, without a back-off of its own.
+    """
+    is_new = all(each.host != previous.host for each in slot.runs if each.end_s <= previous.start_s)
+    return is_new and previous.ending is Ending.START_FAILED and run.host != previous.host
 
 
 def _is_reset(causes: Causes, slot: Slot, run: Run) -> bool:

@@ -18,6 +18,7 @@ from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.protocol.inputs import Input, SetFence
 from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.outputs import AppendRecord, CompleteRequest, Output, Publish
+from supvisors.core.replication.quorum import VOTERS_MIN
 from supvisors.domain.model import AddressState, AddressStatus, Topology
 from supvisors.domain.runs import ProgramKind
 from tests.support.bus.memory_bus import DeliveryRule
@@ -641,6 +642,9 @@ class World:
             self._trace.happened(self.scheduler.now_s, "HEALED")
         self.conditions.clear()
         self.is_healed = True
+        if self._is_indispensable(self.plan.absent):
+            self.plan = replace(self.plan, absent="")
+
         for host in self.hosts.values():
             host.thaw_all()
             if host.address != self.plan.absent:
@@ -655,6 +659,16 @@ class World:
             self._note_fence()  # a host that stays down may still be fenced, which is harmless
             assert self._fences is not None
             self._fences.end_s = self.scheduler.now_s
+
+    def _is_indispensable(self, name: str) -> bool:
+        """Return whether changes of the directors have left only this voter and one other.
+
+        A promoted host becomes a voter only once it has saved the table, so not while it is down.
+        """
+        agents = (host.agent for host in self.hosts.values() if host.agent is not None)
+        return bool(self.director_changes.records) and any(
+            name in agent.view.voters and len(agent.view.voters) < VOTERS_MIN for agent in agents
+        )
 
     def _await_agents(self) -> None:
         """Run until a cluster restart or shutdown is over, because fences are lifted at agents."""
