@@ -24,7 +24,7 @@ Capture = pytest.CaptureFixture[str]
 READING = {
     "added": [], "changed": ["shop"], "removed": [], "restarts": [], "stops": [], "new": [],
     "rechecks": [], "failing": [], "notes": [], "rules": "", "definitions": {"shop": ["a", "b"]},
-    "defects": {},
+    "defects": {}, "changed_options": {},
 }  # fmt: skip
 
 

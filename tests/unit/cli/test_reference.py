@@ -49,7 +49,7 @@ def test_the_reference_has_nested_commands_options_and_defaults() -> None:
 
 
 def test_help_groups_the_commands_by_task(capsys: pytest.CaptureFixture[str]) -> None:
-    call("-h")
+    call("--help-all")
     blocks = [block.splitlines() for block in capsys.readouterr().out.split("\n\n")]
     listed = {title: [line.split()[0] for line in lines] for title, *lines in blocks}
     for title, rows in GROUPS.items():
