@@ -7,7 +7,7 @@ root=$1
 mkdir -p "$root/srv/debian/partial"
 APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install --quiet=2 --download-only \
     -o Dir::Cache::Archives="$root/srv/debian" \
-    supervisor python3-venv python3-psutil make zsh fish needrestart \
+    supervisor python3-venv python3-psutil make zsh fish needrestart cron \
     gunicorn python3-redis redis-server
 cd "$root/srv/debian"
 for file in *.deb; do
