@@ -80,8 +80,9 @@ def reload(host: LiveHost) -> None:
 
 
 def apply(host: LiveHost, rules: str) -> str:
-    (host.directory / "supvisors-rules.xml").write_text(rules)
-    return cli(host, "rules", "apply", "--yes")
+    file = host.directory / "rules.xml"
+    file.write_text(rules)
+    return cli(host, "rules", "apply", str(file), "--yes")
 
 
 def adopt(host: LiveHost, rules: str = RULES) -> None:

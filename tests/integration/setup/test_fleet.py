@@ -135,7 +135,9 @@ def reread_changes_nothing(hosts: LiveCluster) -> None:
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout == (
         "alpha:\n  changed: shop\n  added: mail\n  new: mail:mail\n"
+        "  web: stopwaitsecs (default) -> 9\n"
         "beta:\n  changed: shop\n  added: mail\n  restarts: shop:web\n  new: mail:mail\n"
+        "  web: stopwaitsecs (default) -> 9\n"
         "gamma:\n  removed: shop\n  added: mail\n  new: mail:mail\n"
     )
     assert [host.states().keys() for host in hosts.by_name.values()] == [s.keys() for s in before]

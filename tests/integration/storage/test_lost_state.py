@@ -74,6 +74,8 @@ def set_up(hosts: LiveCluster, name: str, *, is_first: bool, options: str = "") 
     """Create a host with plain Supervisor. If `is_first`, run `init` and add the options."""
     (hosts.directory / name).mkdir()
     host = hosts.by_name[name] = LiveHost(hosts.directory / name)
+    if is_first:
+        (host.directory / "supvisors-rules.xml").write_text("<root/>")  # `init` then uses it
     hosts.places[name] = f"{HOST}:{internal_port()}"
     host.write(base=BASE.replace("= alpha", f"= {name}").replace(RPC, ""))
     plain = host.conf.read_text().partition("[supvisors]")[0]
