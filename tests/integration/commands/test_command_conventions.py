@@ -172,7 +172,7 @@ def test_tail_counts_lines_beyond_the_default_size(hosts: LiveCluster) -> None:
     ("line", "suggestion"),
     [
         ("restart ngnix", "nginx"),
-        ("why web", "shop:web"),
+        ("why wep", "shop:web"),
         ("disable shop:wbe", "shop:web"),
         ("history shpo", "shop"),
         ("drain bta", "beta"),
