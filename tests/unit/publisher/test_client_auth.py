@@ -248,8 +248,10 @@ def test_removing_a_key_disconnects_its_client_immediately(tmp_path: Path) -> No
             assert await server.receives(other)
             last = SupvisorsStatus(SupvisorsState.SHUTDOWN)  # behind all that is on its way
             server.publisher.publish(last)
-            while tuple(client.recv_multipart()) != encode(last):
-                pass
+            for each in (client, other):
+                while tuple(each.recv_multipart()) != encode(last):
+                    pass
+
             server.store.remove("viewer", KeyKind.CLIENT)
             server.publisher.disconnect_keys(server.auth.reload_keys())
             for _ in range(50):
