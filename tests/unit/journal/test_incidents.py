@@ -240,6 +240,18 @@ def test_a_reverted_update_is_one_incident_with_its_reason_apart() -> None:
     ) == ["Update 1 failed on beta and was reverted; shop was down for about 7 s (it crashed)"]
 
 
+def test_the_start_of_an_application_during_its_update_belongs_to_the_update() -> None:
+    def started(at_s: int) -> Entry:
+        return entry(at_s, "plan", "shop", code="plan_ended", cause="automatic")
+
+    assert story(
+        started(5),
+        entry(10, "update", "", code="update_began", what="Update 1 began"),
+        started(13),
+        entry(19, "update", "", code="update_succeeded", what="Update 1 succeeded"),
+    ) == ["shop was started automatically", "Update 1 succeeded"]
+
+
 def test_routine_entries_are_omitted_and_repeats_are_counted() -> None:
     assert story(
         host(5, "alpha", "CHECKING", "heartbeat"),

@@ -359,6 +359,10 @@ class Grouping:
         if entry.kind == "event" and entry.cause == CauseCode.AUTOMATIC:
             return self._ongoing(Kind.RETURN, entry.host, entry)
 
+        # The new release of an application starts by its rules, as it does after a boot.
+        if entry.kind == "plan" and entry.cause == CauseCode.AUTOMATIC:
+            return self._ongoing(Kind.UPDATE, "", entry)
+
         if entry.code == "outage_ended":
             return self._outage_of(entry)
 
