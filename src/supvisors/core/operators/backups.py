@@ -251,14 +251,14 @@ class Backups:
 
         if isinstance(latest, RulesRecord) and latest.timestamp >= saved.timestamp:
             if latest.digest != saved.digest:
-                plan.skipped.append(f"the rules {saved.digest}: newer rules were applied since")
+                plan.skipped.append("the rules: newer rules were applied since")
             return self._processes.rules
         rules = self._rules.rules_of(saved)
         if rules is None:
             text = "the rules in the backup are invalid. Hint: use another backup"
             raise RequestRejectedError("INCORRECT_PARAMETERS", text)
         plan.rules = saved
-        plan.changes.append(f"apply the rules {saved.digest} from {saved.file}")
+        plan.changes.append("apply the rules of the backup")
         return rules
 
     # --- hosts -----------------------------------------------------------------------------
