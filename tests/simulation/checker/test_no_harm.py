@@ -102,6 +102,20 @@ def test_service_may_not_wait_for_the_slow_stop_of_an_unrelated_worker(
     assert history.violations() == ({"availability/down"} if is_late else set())
 
 
+@pytest.mark.parametrize(("restart_s", "is_late"), [(401.0, False), (700.0, True)])
+def test_restart_of_the_cluster_may_wait_for_an_earlier_slow_stop_but_no_longer(
+    restart_s: float, is_late: bool
+) -> None:
+    sections = {WORKER: Section("worker", stop_wait_s=600.0)}
+    history = Builder({"yard:gate": rule(), WORKER: rule()}, sections=sections)
+    history.command(Action.STOP, 10.0, WORKER)
+    history.run(WORKER, "alpha", 1.0, 400.0, Ending.STOPPED_BY_AGENT).stopping_s = 10.1
+    history.command(Action.END_CLUSTER, 50.0)
+    history.run("yard:gate", "beta", 1.0, 52.0, Ending.STOPPED_BY_AGENT)
+    history.run("yard:gate", "beta", restart_s)
+    assert ("availability/down" in history.violations()) == is_late
+
+
 @pytest.mark.parametrize(("worker_host", "is_late"), [("alpha", False), ("beta", True)])
 def test_update_may_wait_only_for_a_slow_stop_on_its_own_host(
     worker_host: str, is_late: bool

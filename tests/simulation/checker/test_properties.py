@@ -84,6 +84,23 @@ def test_retry_must_wait_for_the_back_off(last_s: float, violations: set[str]) -
     assert crash_loop([0.1, 1, 2, 4, 8, 16, 30, last_s]).violations() == violations
 
 
+@pytest.mark.parametrize(("is_new", "violations"), [(True, set()), (False, {"cause/back-off"})])
+def test_only_a_host_that_the_earlier_passes_have_missed_needs_no_back_off(
+    is_new: bool, violations: set[str]
+) -> None:
+    history = Builder({DB: rule()})
+    history.break_down(DB, end_s=102)
+    earlier = ("alpha", "beta") if is_new else HOSTS
+    for pass_s in (1, 10, 20, 30, 50):
+        for index, host in enumerate(earlier):
+            history.run(DB, host, pass_s + index, pass_s + index + 0.9, Ending.START_FAILED)
+
+    history.run(DB, "alpha", 100, 100.9, Ending.START_FAILED)
+    history.run(DB, "gamma", 101, 101.9, Ending.START_FAILED)
+    history.run(DB, "alpha", 102)
+    assert history.violations() == violations
+
+
 @pytest.mark.parametrize(("limit", "violations"), [(3, set()), (2, {"cause/restart-limit"})])
 def test_retry_must_respect_the_restart_limit(limit: int, violations: set[str]) -> None:
     assert crash_loop([0.1, 1, 2], restart_limit=limit).violations() == violations
@@ -500,6 +517,24 @@ def test_service_must_move_while_its_host_is_shut_down(
     history.take_down("alpha", 100, 600, Ending.SHUT_DOWN)
     history.run(DB, "beta", moved_s)
     assert history.violations() == violations
+
+
+@pytest.mark.parametrize(("worker_host", "is_repeated"), [("alpha", False), ("gamma", True)])
+def test_init_job_may_run_again_if_the_only_process_left_is_stopping_for_a_shutdown(
+    worker_host: str, is_repeated: bool
+) -> None:
+    history = Builder({JOB: INIT_JOB, DB: rule(2), WEB: rule(2)})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    history.run(DB, "alpha", 6, 100, Ending.SHUT_DOWN)
+    if worker_host == "alpha":
+        history.run(WEB, "alpha", 6, 200, Ending.SHUT_DOWN).stopping_s = 99
+    else:
+        history.run(WEB, worker_host, 6)
+    history.take_down("alpha", 200, NEVER, Ending.SHUT_DOWN)
+
+    history.run(JOB, "beta", 101, 105, Ending.COMPLETED)
+    history.run(DB, "beta", 106)
+    assert ("job-once/repeated" in history.violations()) == is_repeated
 
 
 def test_service_that_an_operator_has_stopped_may_stay_down() -> None:
