@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import html
 import os
-import pwd
 import webbrowser
 from pathlib import Path
 from typing import Annotated, Final
@@ -15,7 +14,7 @@ from urllib.parse import urlsplit
 
 import typer
 
-from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.api.roles import Role
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -50,7 +49,7 @@ def ui(
     The sign-in link can be used once and expires after a minute. No password is needed, because a
     user who can open supervisord's unix socket can already run every command.
     """
-    link = server.connect(conf).open_session(role=role.value, user=user_name())
+    link = server.connect(conf).open_session(role=role.value, user=server.user_name())
     print_result("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     if as_json or (has_screen and not no_browser and open_link(link)):
@@ -59,17 +58,8 @@ def ui(
     if is_loopback(url.hostname or ""):
         print_error(
             "the link is valid for a minute. To open it on another machine, first run there: "
-            f"ssh -L {url.port}:{url.netloc} {user_name()}@{os.uname().nodename}"
+            f"ssh -L {url.port}:{url.netloc} {server.user_name()}@{os.uname().nodename}"
         )
-
-
-def user_name() -> str:
-    """Return the name of the user who runs this command, for the log of operator actions."""
-    try:
-        name = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
-    except KeyError:
-        name = ""
-    return name if CALLER_NAME.fullmatch(name) else f"uid-{os.getuid()}"
 
 
 def open_link(link: str) -> bool:

@@ -19,7 +19,6 @@ from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody
 from supvisors.api.table import DEPLOYMENT_TIMEOUT_S, HEALTHY_TIME_S
 from supvisors.cli.commands.control import HealthyTimeOption
 from supvisors.cli.commands.fleet import OnlyArgument, WithoutOption
-from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
@@ -90,7 +89,7 @@ def update(
     if cancel and (only or without or dry_run):
         raise typer.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
 
-    agent = server.connect(conf, caller=user_name())
+    agent = server.connect(conf, caller=server.user_name())
     log = _silent if as_json else _print_line
     if cancel:
         return _cancel(agent, log, as_json=as_json)
