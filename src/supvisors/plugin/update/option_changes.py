@@ -57,18 +57,21 @@ def option_changes(change: GroupChange) -> dict[str, dict[str, str]]:
 
 def _changes_of(old: ProcessConfig, new: ProcessConfig) -> dict[str, str]:
     phrases = written_changes(written_options_of(old), written_options_of(new))
+    is_rewritten = phrases.pop("environment", None) is not None
 
-    # These variables include those of `[supervisord]`. With another `numprocs`, the two processes
-    # have different numbers, which the values may contain.
+    # With another `numprocs`, the two processes have different numbers. A variable that contains
+    # the number then differs, although the operator has not changed it.
+    is_comparable = is_rewritten or old.name == new.name
+    if is_comparable and (names := _changed_variables(old, new)):
+        phrases["environment"] = ", ".join(names)
+    return phrases
+
+
+def _changed_variables(old: ProcessConfig, new: ProcessConfig) -> list[str]:
+    """Return the names of the variables that differ, including those of `[supervisord]`."""
     before = old.environment or {}
     after = new.environment or {}
-    names = sorted(name for name in before | after if before.get(name) != after.get(name))
-    is_rewritten = "environment" in phrases
-    if names and (is_rewritten or old.name == new.name):
-        phrases["environment"] = ", ".join(names)
-    elif is_rewritten:
-        del phrases["environment"]
-    return phrases
+    return sorted(name for name in before | after if before.get(name) != after.get(name))
 
 
 def written_changes(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
