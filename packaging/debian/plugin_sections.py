@@ -320,10 +320,10 @@ def stop_our_programs(main: Path, texts: Mapping[Path, str]) -> None:
 
 
 def _failover_groups(sections: Mapping[str, Mapping[str, str]]) -> dict[str, list[str]]:
-    """Return the names of the program sections of each section with `failover`."""
+    """Return the names of the program sections of each section with `failover` or `schedule`."""
     groups = {}
     for name, options in sections.items():
-        if "failover" not in options:
+        if "failover" not in options and "schedule" not in options:
             continue
         members = [f"program:{each.strip()}" for each in options.get("programs", "").split(",")]
         groups[name] = [each for each in members if each in sections] or [name]
@@ -340,7 +340,8 @@ def consequences(sections: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
         if any(sections[each].get("self_fence", inherited) != "0" for each in programs):
             fenced.append(f"[{group}]")
         for each in programs:
-            if sections[each].get("autostart", "true").lower() not in ("false", "no", "off", "0"):
+            autostart = sections[each].get("autostart", "true").lower()
+            if autostart not in ("false", "no", "off", "0") and f"[{each}]" not in autostarted:
                 autostarted.append(f"[{each}]")
 
     # XML rules can have self_fence too, so the exception is stated even without a name.
@@ -381,7 +382,10 @@ def before_removal() -> int:
     )
     if files:
         report("installing the package again restores these sections.")
-        report("from now on, only programs with autostart = true start with supervisord.")
+        report(
+            "from now on, supervisord starts only the programs with autostart = true. That is the "
+            "default, and also applies to those that XML rules have kept on one host."
+        )
         for texts in configurations.values():
             for text in consequences(_parse(texts)):
                 report(text)

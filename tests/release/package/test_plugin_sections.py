@@ -182,3 +182,14 @@ def test_removal_names_the_programs_that_stop_and_those_that_would_start_twice()
 
     assert "floating_address, as in [group:shop], stop" in stopped
     assert "starts [program:redis], [program:web], [program:worker], even if" in started
+
+
+def test_removal_names_each_scheduled_job_with_autostart_once() -> None:
+    text = (
+        "[program:backup]\nschedule = 0 4 * * *\n"
+        "[group:shop]\nprograms = report\nfailover = together\n"
+        "[program:report]\nschedule = 30 2 * * *\n"
+    )
+    _, started = SCRIPT["consequences"](SCRIPT["_parse"]({Path("jobs.conf"): text}))
+
+    assert "starts [program:backup], [program:report], even if" in started
