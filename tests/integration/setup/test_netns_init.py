@@ -18,6 +18,8 @@ from xmlrpc.client import Fault
 import pytest
 
 from supvisors.cli.remote.activate import POLL_PERIOD_S
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.floating_ip import stored_rules
 from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
 from tests.support.live.cluster import pause
 from tests.support.live.harness import BASE, LiveHost, wait_for
@@ -194,6 +196,16 @@ def test_leave_refuses_while_the_host_would_start_a_second_copy(hosts: Hosts) ->
     assert rejection.returncode == 1
     assert_mentions(rejection.stderr, "second copy of db", str(database), "--force")
     assert len(hosts.status("alpha")["addresses"]) == 2
+
+    # The same applies if the cluster's XML rules, and not the section, have the option.
+    database.write_text("[program:db]\ncommand = sleep 1000\n")
+    rules = '<root><application name="db"><failover>together</failover></application></root>'
+    hosts.by_name["alpha"].rpc().supvisors.apply_rules(rules)
+    state_dir = supervisor_conf.read(str(hosts.by_name["beta"].conf)).collected.options["state_dir"]
+    wait_for(lambda: stored_rules(state_dir, {}))
+    rejection = hosts.attempt("beta", "cluster", "leave")
+    assert rejection.returncode == 1
+    assert_mentions(rejection.stderr, "second copy of db", str(database), "--force")
 
     database.write_text(f"{database.read_text()}autostart = false\n")
     hosts.run("beta", "cluster", "leave")

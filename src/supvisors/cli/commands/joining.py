@@ -34,10 +34,11 @@ from supvisors.cli.remote import activate
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import Web
 from supvisors.cli.setup.file_change import FileChange, content_of
+from supvisors.cli.setup.floating_ip import stored_rules
 from supvisors.cli.setup.host_setup import RULES_NAME, HostSetup, files_with, has_factory
 from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.cli.setup.marked_block import EXAMPLE, INIT, JOIN
-from supvisors.cli.setup.section import examine_rules
+from supvisors.cli.setup.section import examine_rules, examine_section
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.progress import waiting_for
@@ -49,8 +50,9 @@ from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.daemon.atomic_file import make_directory
 from supvisors.daemon.host_facts import host_facts
+from supvisors.domain.model import application_of
 from supvisors.plugin.config.config_hook import FACTORY
-from supvisors.rules import find_files, parse_files
+from supvisors.rules import ClusterRules, find_files, parse_files
 from supvisors.storage import table_file
 from supvisors.storage.record_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile
 
@@ -398,7 +400,7 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
 
     # The last host of a cluster has no other copy to collide with.
     if target.names != [name] or name in target.settings.removed:
-        _refuse_second_copies(reading, changes, name, force=force)
+        _refuse_second_copies(reading, changes, target, force=force)
 
     if name not in target.settings.removed and not _request_removal(
         reading, conf, name, force=force
@@ -429,7 +431,7 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
 
 
 def _refuse_second_copies(
-    reading: ParsedConf, changes: Sequence[FileChange], name: str, *, force: bool
+    reading: ParsedConf, changes: Sequence[FileChange], target: KeyTarget, *, force: bool
 ) -> None:
     """Raise `CommandError` if this host would start the cluster's programs after it has left.
 
@@ -443,22 +445,39 @@ def _refuse_second_copies(
     # Plain Supervisor follows `autostart`. A host that keeps Supvisors becomes a cluster of its
     # own, which also starts the scheduled jobs and the programs that others require.
     autostarted = {group for _, group in reading.autostarted}
-    groups = [each for each in reading.rule_sections if each in autostarted or not is_plain]
-    if not groups:
+    files = {
+        group: file
+        for group, file in _failover_files(reading, target).items()
+        if group in autostarted or not is_plain
+    }
+    if not files:
         return
 
-    files = dict.fromkeys(reading.rule_sections[group][0].file for group in groups)
+    name = target.settings.local.name
     problem = (
-        f"after leaving, {name} would start a second copy of {', '.join(groups)} at its next "
+        f"after leaving, {name} would start a second copy of {', '.join(files)} at its next "
         "reload or boot"
     )
-    fix = f"remove these groups and their programs from {', '.join(files)}"
+    fix = f"remove these groups and their programs from {', '.join(dict.fromkeys(files.values()))}"
     if is_plain:
         fix += ", or give all their programs 'autostart = false'"
 
     if not force:
         raise CommandError(f"{problem}, so nothing was changed", f"{fix}; --force leaves anyway")
     print_notice(f"{problem}. Hint: {fix}")
+
+
+def _failover_files(reading: ParsedConf, target: KeyTarget) -> dict[str, str]:
+    """Return the file that defines each group with `failover`, in its section or in XML rules."""
+    files = {group: sections[0].file for group, sections in reading.rule_sections.items()}
+
+    stored = stored_rules(target.settings.state_dir, reading.rule_sections)
+    rules = stored or examine_section(reading).rules or ClusterRules()
+    for process, section in reading.sections.items():
+        group = application_of(process)
+        if group not in files and rules.application(group).failover:
+            files[group], _ = locate_in_files(*reading.files, section=section)("")
+    return files
 
 
 def _undo_join(reading: ParsedConf) -> list[FileChange]:
