@@ -162,6 +162,9 @@ class ClusterRules:
                     overrides_autostart=True,
                     lacks_wait_exit="wait_exit" not in written,
                 )
+            elif name == application and application in self._entries:
+                # A program without a group is required by its bare name.
+                rule = dataclasses.replace(rule, lacks_wait_exit="wait_exit" not in written)
             if managed.entries and not has_dependents:
                 rule = dataclasses.replace(rule, has_no_dependents=True)
         if managed.rule.distribution is not Distribution.ALL_INSTANCES and rule.is_by_index:

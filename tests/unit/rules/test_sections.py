@@ -127,6 +127,16 @@ def test_an_error_has_its_line_and_fix(text: str, facts: tuple[str, ...], tmp_pa
     assert_mentions(error.value, *facts)
 
 
+@pytest.mark.parametrize(("option", "is_unclear"), [("", True), ("wait_exit = true", False)])
+def test_required_one_shot_program_without_a_group_must_state_wait_exit(
+    option: str, is_unclear: bool, tmp_path: Path
+) -> None:
+    migrate = f"[program:migrate]\ncommand = true\nfailover = together\n{option}\n"
+    rules = from_options(tmp_path, shop(web="requires = migrate") + migrate)
+
+    assert rules.process("migrate", "migrate").needs_wait_exit(ProgramKind.ONE_SHOT) == is_unclear
+
+
 def test_options_override_the_xml_rules_of_their_application(tmp_path: Path) -> None:
     files = {"r.xml": b'<root><application name="shop"/></root>'}
     rules, (warning,) = parse_files(files, None, sections=read(tmp_path, shop()).rule_sections)
