@@ -28,10 +28,14 @@ _PLAIN_OPTIONS: Final = frozenset(
     "stopwaitsecs umask user".split()
 )
 #: A generated password may contain a slash too, and may even begin with one. So the first
-#: directory of an absolute path must be in lower case, as all usual ones are.
-_PATH: Final = re.compile(r"(?:/[a-z][a-z\d_.-]*|~|\.\.?|%\(\w+\)s)(?:/[\w./%()+:@-]*)")
+#: directory of an absolute path must be in lower case, as all usual ones are. A word with `@` may
+#: be a login such as `user/password@database`.
+_PATH: Final = re.compile(r"(?:/[a-z][a-z\d_.-]*|~|\.\.?|%\(\w+\)s)(?:/[\w./%()+:-]*)")
 #: Any other relative path is recognised by its type of file.
 _FILE: Final = re.compile(r"[\w./+-]+\.(?:py|sh|jar|js|rb|php|conf|ini|json|toml|ya?ml)")
+#: The first word of a command is a path too, unless it is a mistaken assignment of a variable.
+_EXECUTABLE: Final = re.compile(r"[\w./%()+-]+")
+_VARIABLE: Final = re.compile(r"%\(\w+\)s")
 _URL_PATH: Final = re.compile(r"(?i)(?:http=)?(?:https?://[^/?#]*|%\(\w+\)s)([^?#]*)")
 #: The arguments of a check that hold no secret. The others are its URL, `header` and `log`.
 _PUBLIC_ARGUMENT: Final = re.compile(r"(?!http=|header=|log=)[a-z_]+=[\w.:%()\[\]-]*")
@@ -86,12 +90,17 @@ def written_changes(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str,
         if option in _PLAIN_OPTIONS:
             phrases[option] = f"{before or '(default)'} -> {after or '(default)'}"
         elif option == "command":
-            phrases[option] = _differing(_words(before), _words(after), _as_path)
+            phrases[option] = _command_change(_words(before), _words(after))
         elif option in ("readiness", "liveness"):
             phrases[option] = _differing(_arguments(before), _arguments(after), _public_argument)
         elif option in ("environment", "serverurl"):
             phrases[option] = _HIDDEN
     return phrases
+
+
+def _command_change(old: list[str], new: list[str]) -> str:
+    executables = set(filter(_EXECUTABLE.fullmatch, old[:1] + new[:1]))
+    return _differing(old, new, lambda word: word if word in executables else _as_path(word))
 
 
 def _differing(old: list[str], new: list[str], show: Callable[[str], str]) -> str:
@@ -116,9 +125,12 @@ def _words(command: str) -> list[str]:
 
 
 def _as_path(word: str) -> str:
-    """Return a word, or the value of an argument such as `--chdir=/srv`, if that is a path."""
+    """Return a word, or the value of an argument such as `--chdir=/srv`, if that is a path.
+
+    An unexpanded variable counts as one. The result is '' for any other word.
+    """
     value = word.partition("=")[2].lstrip("\"'") or word
-    return value if _PATH.fullmatch(value) or _FILE.fullmatch(value) else ""
+    return value if any(each.fullmatch(value) for each in (_PATH, _FILE, _VARIABLE)) else ""
 
 
 def _arguments(check: str) -> list[str]:
@@ -130,6 +142,8 @@ def _arguments(check: str) -> list[str]:
 
 def _public_argument(argument: str) -> str:
     """Return an argument of a check, only the path if it is a URL, or '' if it may be secret."""
+    if _VARIABLE.fullmatch(argument.removeprefix("http=")):
+        return argument
     if url := _URL_PATH.match(argument):
         return url[1] or "/"
     return argument if _PUBLIC_ARGUMENT.fullmatch(argument) else ""
