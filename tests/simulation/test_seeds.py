@@ -36,7 +36,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
 @pytest.mark.parametrize(
     ("world", "seed"),
     [
-        *(("mesh", seed) for seed in (14062, 32076, 84050)),
+        *(("mesh", seed) for seed in (14062, 32076, 84050, 990072)),
         *(("nats", seed) for seed in (31000, 31030, 31174, 31177)),
         *(
             ("star", seed)

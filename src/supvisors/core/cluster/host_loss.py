@@ -26,7 +26,13 @@ from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember_loss
 from supvisors.core.state.process import Process
-from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo
+from supvisors.domain.model import (
+    BY_NOTHING,
+    PRESENT_STATES,
+    AddressState,
+    ProcessInfo,
+    ProcessState,
+)
 
 #: The maximum number of processes in the log entry about a lost host.
 NAMES_MAX: Final = 20
@@ -288,15 +294,18 @@ class HostLosses:
         """Return a record from the table, which has only live runs, with a peer's other states.
 
         The peer's record may be older, so only the table decides which managed programs were alive.
+        The others are kept as STOPPED, or a program that only this host has would disappear.
         """
         known = {info.namespec for info in own.processes}
         is_managed = self._processes.rules.is_managed
-        added = (
-            info
-            for info in reported.processes
-            if info.namespec not in known
-            and not (info.state in PRESENT_STATES and (reported.left or is_managed(info.group)))
-        )
+
+        added = []
+        for info in reported.processes:
+            if info.namespec in known:
+                continue
+            if info.state in PRESENT_STATES and (reported.left or is_managed(info.group)):
+                info = replace(info, state=ProcessState.STOPPED, pid=0, event_ns=0, why=BY_NOTHING)
+            added.append(info)
         return replace(own, processes=(*own.processes, *added))
 
     # --- hosts that may be alive without an agent ------------------------------------------
