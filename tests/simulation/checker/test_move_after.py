@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.domain.model import ApplicationRule, Check, CheckKind, Distribution, ProcessRule
 from tests.support.checker.builder import Builder, rule, with_rule
-from tests.support.checker.history import NEVER, Action, Ending, Interval
+from tests.support.checker.history import NEVER, Action, Ending, Interval, Origin
 
 DB: Final = "shop:db"
 WEB: Final = "shop:web"
@@ -172,3 +172,25 @@ def test_hung_service_may_be_restarted_each_time_only_during_its_wait(
     run.lapses = [Interval(at_s, at_s + 15) for at_s in range(100, 400, 20)]
     run.health_restarts = [Interval(each.start_s, each.end_s - 1) for each in run.lapses]
     assert history.violations() == violations
+
+
+@pytest.mark.parametrize(("web_host", "is_early"), [("beta", False), ("alpha", True)])
+def test_program_that_was_started_by_hand_may_leave_at_once_only_to_join_its_application(
+    web_host: str, is_early: bool
+) -> None:
+    history = Builder({DB: rule(0, move_after=300), WEB: rule(move_after=300)})
+    with_rule(history, ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE))
+    history.run(WEB, web_host, 1)
+    history.run(DB, "alpha", 10, 100, Ending.CRASHED, Origin.SUPERVISORCTL)
+    history.run(DB, "beta", 101)
+    assert (EARLY in history.violations()) == is_early
+
+
+def test_brief_second_copy_does_not_hide_the_first_failures_of_a_stay() -> None:
+    history = Builder({DB: rule(move_after=60)})
+    history.run(DB, "alpha", 1, 107, Ending.CRASHED).crashes_s.append(100)
+    history.run(DB, "gamma", 10, 12, Ending.STOPPED_BY_SUPERVISORCTL, Origin.SUPERVISORCTL)
+    for start_s, end_s in (107, 114), (115, 121), (123, 131), (135, 144), (152, 161):
+        history.run(DB, "alpha", start_s, end_s, Ending.CRASHED)
+    history.run(DB, "beta", 161)
+    assert "cause/back-off" not in history.violations()

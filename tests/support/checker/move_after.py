@@ -124,6 +124,14 @@ def _has_other_reason(cluster: HistoryView, slot: Slot, before: Run, run: Run) -
         if (command.is_move or command.starting) and is_recent and command.issued_s < run.start_s:
             return True
 
+    # It was started by hand away from its colocated application, and now joins the others.
+    if cluster.is_manual(slot, before):
+        others = (each for other in members for each in other.alive(before.end_s))
+        if any(
+            cluster.place(slot, each.host) != cluster.place(slot, before.host) for each in others
+        ):
+            return True
+
     # The application follows a program that was started by hand, or that need not wait.
     for other in members:
         elsewhere = (each for each in other.alive(run.start_s) if each.host != before.host)
@@ -244,10 +252,16 @@ def _is_required_stopped(cluster: HistoryView, slot: Slot, since_s: float, until
 
 
 def _stay(slot: Slot, last: Run) -> list[Run]:
-    """Return the consecutive runs on one host that end with a run."""
+    """Return the consecutive runs on one host that end with a run.
+
+    A second copy elsewhere does not interrupt them, if it has ended before the copy on this host.
+    """
     stay: list[Run] = []
     for run in slot.runs[: slot.runs.index(last) + 1]:
-        stay = [*stay, run] if run.host == last.host else []
+        if run.host == last.host:
+            stay.append(run)
+        elif stay and run.end_s >= stay[-1].end_s:
+            stay = []
     return stay
 
 

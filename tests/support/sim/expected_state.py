@@ -431,7 +431,8 @@ def _expected(
     if last is not None and last.ending is Ending.START_FAILED:
         reasons.append(Reason.BACK_OFF)  # even if a clock that is ahead has dated a stop later
     if shown is not None and shown.state is ProcessState.FATAL:
-        reasons.append(Reason.EARLIER_APPLICATION)  # a wait for its turn does not end a failure
+        # A wait for its turn does not end a failure.
+        reasons += [Reason.EARLIER_APPLICATION, Reason.EARLIER_PROGRAM]
     if any(slot.state is State.UNSCHEDULABLE or slot.reason in reasons for slot in why.slots):
         return replace(status, state=ProcessState.FATAL, expected_exit=True)
     return status

@@ -353,8 +353,9 @@ class PublishedCheck:
     def _allows_flags(self, status: ApplicationStatus, processes: Mapping[str, _Process]) -> bool:
         name = status.application_name
         failed = {each for each, process in processes.items() if process.may_have_failed}
+        excused = {n for n in processes if self._completed(name, n) or self._is_updated(name, n)}
         if formula := self._workload.rules.application(name).operational_status:
-            true = {n for n, p in processes.items() if p.was(S.RUNNING) or self._completed(name, n)}
+            true = excused | {n for n, p in processes.items() if p.was(S.RUNNING)}
             false = {n for n, p in processes.items() if n in failed or not _is_always_ready(p)}
             values = formula_values(name, formula, true, false)
             may_be_major, may_be_minor, may_be_fine = False in values, bool(failed), True in values
@@ -366,7 +367,7 @@ class PublishedCheck:
             may_be_fine = all(
                 processes[each].was(*PRESENT_STATES)
                 or (S.UNKNOWN, True) in processes[each].ends
-                or self._completed(name, each)
+                or each in excused
                 or self._may_be_spare(f"{name}:{each}")
                 for each in required - covered
             )
@@ -398,6 +399,18 @@ class PublishedCheck:
             if slot.program == namespec and slot.surplus.possibly_set(since_s, now_s):
                 return True
         return False
+
+    def _is_updated(self, application: str, process: str) -> bool:
+        """Return whether an update has stopped a program, and has only just replaced its group."""
+        program = f"{application}:{process}"
+        last = next((run for run in reversed(self._history.runs) if run.program == program), None)
+        if last is None or last.ending is not Ending.UPDATED:
+            return False
+        return any(
+            (each.program, each.host) == (program, last.host)
+            and self._calm_s() <= each.end_s < NEVER
+            for each in self._history.installations
+        )
 
     def _completed(self, application: str, process: str) -> bool:
         """Return whether a program has ever exited as expected. Supervisord forgets that."""
