@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -312,8 +312,8 @@ def updates_s(cluster: HistoryView, run: Run) -> list[float]:
 def idle_s(cluster: HistoryView, application: str, start_s: float, end_s: float) -> float:
     """Return the first time in a period at which an application may seem to have no process.
 
-    Processes on partitioned or drained hosts do not count, nor do those that a shutdown is
-    stopping. The result is `NEVER` if there is no such time.
+    Processes on partitioned or drained hosts do not count, nor do those that are still stopping
+    on a host that shuts down. The result is `NEVER` if there is no such time.
     """
     timeline = cluster.timeline
     runs = [run for slot in cluster.members(application) for run in slot.runs]
@@ -323,9 +323,18 @@ def idle_s(cluster: HistoryView, application: str, start_s: float, end_s: float)
             timeline.is_partitioned(run.host, at_s)
             or cluster.drained[run.host].possibly_set(at_s)
             or cluster.is_unknown(run, at_s)
-            or (run.ending is Ending.SHUT_DOWN and run.stopping_s <= at_s)
+            or (run.stopping_s <= at_s and _is_left_behind(runs, run, at_s))
             for run in runs
             if run.is_alive(at_s)
         ):
             return at_s
     return NEVER
+
+
+def _is_left_behind(runs: Iterable[Run], run: Run, at_s: float) -> bool:
+    """Return whether a shutdown of the host began while a run was alive, and before a time."""
+    return any(
+        (each.host, each.ending) == (run.host, Ending.SHUT_DOWN)
+        and run.start_s <= each.stopping_s <= at_s
+        for each in runs
+    )
