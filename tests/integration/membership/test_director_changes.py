@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
@@ -16,7 +17,7 @@ from supvisors.bus.nats.nkey import public_nkey
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.keys import KeyStore
 from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster
-from tests.support.live.harness import wait_for
+from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import CLUSTER_NAME, as_user, nats_options, servers
 from tests.support.messages import internal_errors
@@ -52,6 +53,10 @@ def _run(
 def _change(hosts: LiveCluster, at: str, action: str, name: str) -> None:
     result = _run(hosts, at, "cluster", action, name)
     assert result.returncode == 0, f"{result.stderr}\n{hosts.logs()}"
+
+
+def _has_seen_restart(host: LiveHost, name: str) -> bool:
+    return f"agent restarted address={name} " in host.agent_log()
 
 
 def _wait_directors(hosts: LiveCluster, directors: Sequence[str], names: Sequence[str]) -> None:
@@ -151,6 +156,9 @@ def test_directors_grow_to_five_and_are_all_replaced_without_touching_a_program(
 
     # One of the two is the master, and one is demoted from its own command line.
     _change(hosts, "d1", "demote", "d1")
+    # That command returns when one director has accepted d1, but the next one needs the master.
+    for host in (hosts.by_name[name] for name in ("d2", "m1", "m2")):
+        wait_for(partial(_has_seen_restart, host, "d1"), host.agent_log)
     _change(hosts, "m2", "demote", "d2")
     _wait_directors(hosts, ("m1", "m2"), hosts.others("d3"))
     if nats_servers.processes:

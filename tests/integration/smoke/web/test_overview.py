@@ -214,7 +214,7 @@ def test_main_flows_work_in_firefox(shop: Shop, tmp_path: Path) -> None:
         operator.sees("main mark", "^gamma$")
         for view, row in (
             ("Hosts", "beta.*SILENT"),
-            ("Applications", "shop.*RUNNING"),
+            ("Applications", "shop.*Healthy"),
             ("Timeline", "an operator.* started shop:web_10"),
             ("Processes", "shop:db.*RUNNING.*gamma"),
         ):
