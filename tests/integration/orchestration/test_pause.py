@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.cli.remote.server import user_name
+from supvisors.cli.remote.caller import user_name
 from tests.integration.orchestration.scenario import Program, Scenario
 from tests.support.cli.harness import run
 from tests.support.live.cluster import pause

@@ -18,6 +18,7 @@ from supvisors.api.roles import Role
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
+from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
@@ -49,7 +50,7 @@ def ui(
     The sign-in link can be used once and expires after a minute. No password is needed, because a
     user who can open supervisord's unix socket can already run every command.
     """
-    link = server.connect(conf).open_session(role=role.value, user=server.user_name())
+    link = server.connect(conf).open_session(role=role.value, user=user_name())
     print_result("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     if as_json or (has_screen and not no_browser and open_link(link)):
@@ -58,7 +59,7 @@ def ui(
     if is_loopback(url.hostname or ""):
         print_error(
             "the link is valid for a minute. To open it on another machine, first run there: "
-            f"ssh -L {url.port}:{url.netloc} {server.user_name()}@{os.uname().nodename}"
+            f"ssh -L {url.port}:{url.netloc} {user_name()}@{os.uname().nodename}"
         )
 
 

@@ -8,6 +8,7 @@ import typer
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
+from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_address, complete_name
 from supvisors.cli.setup.conf_option import ConfOption
@@ -46,7 +47,7 @@ def pause(
     hosts or interrupt the network. 'supvisors status' warns until you run 'supvisors resume'.
     """
     names = _joined(applications)
-    agent = server.connect(conf, caller=server.user_name())
+    agent = server.connect(conf, caller=user_name())
     with waiting_for("the hosts to apply the pause"):
         agent.pause(applications=names, reason=reason)
 
@@ -78,7 +79,7 @@ def resume(
     A self-fenced program whose host cannot be reached may still be running there. It starts
     elsewhere only after --confirm-off, and until then the command exits with status 1.
     """
-    agent = server.connect(conf, caller=server.user_name())
+    agent = server.connect(conf, caller=user_name())
     with waiting_for("the hosts to end the pause"):
         agent.resume(applications=_joined(applications), confirm_off=confirm_off)
 

@@ -14,7 +14,8 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.command_table import top_level
-from supvisors.cli.remote.server import find_server, user_name
+from supvisors.cli.remote.caller import user_name
+from supvisors.cli.remote.server import find_server
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.event_port import (
     HostOption,

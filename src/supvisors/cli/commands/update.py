@@ -22,6 +22,7 @@ from supvisors.cli.commands.fleet import OnlyArgument, WithoutOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
+from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.deployment import ATTACH_HINT, Follower, error_of, outcome
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
@@ -89,7 +90,7 @@ def update(
     if cancel and (only or without or dry_run):
         raise typer.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
 
-    agent = server.connect(conf, caller=server.user_name())
+    agent = server.connect(conf, caller=user_name())
     log = _silent if as_json else _print_line
     if cancel:
         return _cancel(agent, log, as_json=as_json)

@@ -7,13 +7,11 @@ error, and a configuration that cannot be parsed is reported with the line at fa
 from __future__ import annotations
 
 import os
-import pwd
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from supvisors.api.roles import CALLER_NAME
 from supvisors.cli.errors import print_error
 from supvisors.client import conf_file, supervisord
 from supvisors.client.errors import CommandError
@@ -30,15 +28,6 @@ def connect(conf: str | None, *, caller: str = "") -> AgentClient:
         caller: the user name that the cluster records with the commands, if any.
     """
     return AgentClient(replace(find_server(conf), caller=caller), print_error)
-
-
-def user_name() -> str:
-    """Return the name of the user who runs this command, for the log of operator actions."""
-    try:
-        name = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
-    except KeyError:
-        name = ""
-    return name if CALLER_NAME.fullmatch(name) else f"uid-{os.getuid()}"
 
 
 def call_supervisor(
