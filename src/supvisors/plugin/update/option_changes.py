@@ -33,7 +33,7 @@ _PLAIN_OPTIONS: Final = frozenset(
 _PATH: Final = re.compile(r"(?:/[a-z][a-z\d_.-]*|~|\.\.?|%\(\w+\)s)(?:/[\w./%()+:-]*)")
 #: Any other relative path is recognised by its type of file.
 _FILE: Final = re.compile(r"[\w./+-]+\.(?:py|sh|jar|js|rb|php|conf|ini|json|toml|ya?ml)")
-#: The first word of a command is a path too, unless it is a mistaken assignment of a variable.
+#: An executable is a path too. A command that mistakenly begins with `KEY=value` does not match.
 _EXECUTABLE: Final = re.compile(r"[\w./%()+-]+")
 _VARIABLE: Final = re.compile(r"%\(\w+\)s")
 _URL_PATH: Final = re.compile(r"(?i)(?:http=)?(?:https?://[^/?#]*|%\(\w+\)s)([^?#]*)")
