@@ -19,7 +19,7 @@ import pytest
 
 from supvisors.cli.remote.activate import POLL_PERIOD_S
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.floating_ip import stored_rules
+from supvisors.cli.setup.section import stored_rules
 from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
 from tests.support.live.cluster import pause
 from tests.support.live.harness import BASE, LiveHost, wait_for

@@ -34,11 +34,10 @@ from supvisors.cli.remote import activate
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import Web
 from supvisors.cli.setup.file_change import FileChange, content_of
-from supvisors.cli.setup.floating_ip import stored_rules
 from supvisors.cli.setup.host_setup import RULES_NAME, HostSetup, files_with, has_factory
 from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.cli.setup.marked_block import EXAMPLE, INIT, JOIN
-from supvisors.cli.setup.section import examine_rules, examine_section
+from supvisors.cli.setup.section import examine_rules, examine_section, stored_rules
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.progress import waiting_for

@@ -11,13 +11,12 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.setup.failover import FailoverGap, failover_gaps
-from supvisors.cli.setup.floating_ip import stored_rules
 from supvisors.cli.setup.health_checks import check_command_warnings, section_check_errors
 from supvisors.cli.setup.http_server import check_http_server
 from supvisors.cli.setup.interpreter import Suitability, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.ports import examine_ports
-from supvisors.cli.setup.section import examine_section
+from supvisors.cli.setup.section import examine_section, stored_rules
 from supvisors.cli.setup.start_faults import start_faults
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems

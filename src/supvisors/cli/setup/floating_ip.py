@@ -1,30 +1,14 @@
 """Checks the rules of the programs that run `supvisors-ip`."""
 
-import base64
-import zlib
 from collections.abc import Iterator
-from contextlib import suppress
 
 from supvisors.cli.setup.places import problem_at
 from supvisors.cli.setup.supervisor_conf import ParsedConf
-from supvisors.config import ConfigError, ConfigProblem
+from supvisors.config import ConfigProblem
 from supvisors.domain.runs import ProgramKind
-from supvisors.domain.sections import ADDRESS_PROCESS, GroupSections
+from supvisors.domain.sections import ADDRESS_PROCESS
 from supvisors.plugin.config.program_kind import kind_of
-from supvisors.rules import ClusterRules, parse_files
-from supvisors.rules.table import BYTES_MAX
-from supvisors.storage.record_file import RULES, StateFile
-
-
-def stored_rules(state_dir: str | None, sections: GroupSections) -> ClusterRules | None:
-    """Return this host's copy of the stored XML rules with `sections`, or None if that fails."""
-    if not state_dir:
-        return None
-    for record in StateFile(state_dir, RULES).peek():
-        with suppress(ConfigError, ValueError, zlib.error):
-            text = zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
-            return parse_files({record.file: text}, None, None, sections=sections)[0]
-    return None
+from supvisors.rules import ClusterRules
 
 
 def floating_ip_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:

@@ -6,13 +6,16 @@ reports all of them.
 
 from __future__ import annotations
 
+import base64
 import os
 import re
+import zlib
 from collections.abc import Iterator, Mapping, Sequence, Set
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.cli.setup.floating_ip import floating_ip_warnings, stored_rules
+from supvisors.cli.setup.floating_ip import floating_ip_warnings
 from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.rule_options import ignored_option_warnings
@@ -34,9 +37,11 @@ from supvisors.rules import (
     read_file,
 )
 from supvisors.rules.diagnostics import in_file_order
+from supvisors.rules.table import BYTES_MAX
 from supvisors.rules.validation import validate_rules
 from supvisors.storage import directory_check
 from supvisors.storage.credentials import nats_problems
+from supvisors.storage.record_file import RULES, StateFile
 from supvisors.storage.roster_file import (
     ignored_address_warnings,
     initial_roster,
@@ -134,6 +139,17 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
         count > 1 and not has_keys and not uses_nats,
         rules_findings.rules,
     )
+
+
+def stored_rules(state_dir: str | None, sections: GroupSections) -> ClusterRules | None:
+    """Return this host's copy of the stored XML rules with `sections`, or None if that fails."""
+    if not state_dir:
+        return None
+    for record in StateFile(state_dir, RULES).peek():
+        with suppress(ConfigError, ValueError, zlib.error):
+            text = zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
+            return parse_files({record.file: text}, None, None, sections=sections)[0]
+    return None
 
 
 def _examine_all_rules(
