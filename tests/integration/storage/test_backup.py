@@ -139,7 +139,7 @@ def test_restore_recovers_the_state_after_all_hosts_were_rebuilt(tmp_path: Path)
         assert (rejected.returncode, "truncated" in rejected.stderr) == (1, True)
         assert intents(hosts) == {}
 
-        restore(hosts, file)
+        assert "apply the rules of the backup" in restore(hosts, file)
         wait_copies(hosts, "shop:db", ["beta"], "alpha", "beta")
         wait_copies(hosts, "tools:t_manual", ["alpha"], "alpha", "beta")
         assert copies(hosts, "shop:cache", "alpha") == []

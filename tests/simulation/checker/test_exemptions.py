@@ -8,7 +8,15 @@ import pytest
 
 from supvisors.domain.model import ConciliationStrategy
 from tests.support.checker.builder import Builder, rule
-from tests.support.checker.history import Action, Ending, FaultKind, Origin
+from tests.support.checker.history import (
+    Action,
+    Deployment,
+    Ending,
+    FaultKind,
+    Load,
+    Origin,
+    Release,
+)
 from tests.support.checker.report import Exemption
 
 DB: Final = "shop:db"
@@ -140,6 +148,33 @@ def test_program_may_stay_down_after_an_update_that_did_not_finish() -> None:
     history = Builder({DB: rule()})
     history.run(DB, "alpha", 1, 50, Ending.UNFINISHED_UPDATE)
     assert history.exemptions() == {Exemption.UNFINISHED_UPDATE}
+
+
+@pytest.mark.parametrize(("ending", "is_early"), [(Ending.UPDATED, False), (STOPPED, True)])
+def test_only_supervisorctl_update_may_shorten_the_healthy_time(
+    ending: Ending, is_early: bool
+) -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 101, 104, ending)
+    history.run(DB, "alpha", 106)
+
+    # The deployment loads the release, and the operator loads it again during its trial.
+    history.history.loads += [
+        Load("alpha", 2, 100, is_by_deployment=True),
+        Load("alpha", 2, 105, is_by_deployment=False, confirmed_s=110),
+    ]
+    deployment = Deployment(
+        number=1,
+        release=Release(2, 90, (DB,)),
+        hosts=("alpha",),
+        healthy_time_s=10,
+        began_s=99,
+        ended_s=111,
+        has_succeeded=True,
+    )
+    history.history.deployments.append(deployment)
+
+    assert ("deployment/too-early" in history.violations()) == is_early
 
 
 @pytest.mark.parametrize(("host", "is_excused"), [("alpha", True), ("beta", False)])
