@@ -303,6 +303,22 @@ def test_failover_of_a_whole_application_runs_its_init_job_once() -> None:
     assert history.violations() == {"job-once/repeated"}
 
 
+@pytest.mark.parametrize(("web_end_s", "is_skipped"), [(100.0, True), (105.0, False)])
+def test_replacements_during_a_shutdown_need_no_init_job_while_a_program_is_alive(
+    web_end_s: float, is_skipped: bool
+) -> None:
+    history = Builder({JOB: INIT_JOB, DB: rule(2), WEB: rule(3)})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    history.run(DB, "alpha", 6, 100, Ending.SHUT_DOWN)
+    history.run(WEB, "alpha", 8, web_end_s, Ending.SHUT_DOWN).stopping_s = 99
+    history.fault(FaultKind.AGENT_DOWN, "alpha", 99, web_end_s)
+    history.take_down("alpha", web_end_s, ending=Ending.SHUT_DOWN)
+    history.run(DB, "beta", 102)
+    history.run(WEB, "beta", 106)
+
+    assert ("job-once/skipped-in-failover" in history.violations()) == is_skipped
+
+
 # --- order ------------------------------------------------------------------------------------
 
 

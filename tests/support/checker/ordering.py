@@ -319,6 +319,8 @@ def _was_last(
         is_crashed = last and last.ending is Ending.CRASHED and last.host != lost.host
         if is_crashed and may_restart(cluster, member, since_s):
             return False  # a program that is about to restart on its host counts as alive
+        if _keeps_application_alive(cluster, member, lost, replacement.start_s):
+            return False
     return all(
         run.start_s >= replacement.start_s - cluster.deadlines.message_s
         or (run.start_s > down_s and _is_repair(causes.of_start.get(run, []), since_s))
@@ -327,6 +329,18 @@ def _was_last(
         for member in cluster.members(slot.application)
         for run in member.runs
     )
+
+
+def _keeps_application_alive(cluster: HistoryView, member: Slot, lost: Run, at_s: float) -> bool:
+    """Return whether a program is still stopping on the host of a lost run.
+
+    A shutdown replaces the programs one by one, unless they move together. A slow program does not
+    count, because its application fails over without it.
+    """
+    stop_wait_s = cluster.history.configuration.section(member.program).stop_wait_s
+    if cluster.is_colocated(member) or stop_wait_s > cluster.deadlines.stop_timeout_s:
+        return False
+    return any(run.host == lost.host and run.stopping_s <= at_s < run.end_s for run in member.runs)
 
 
 def _is_repair(found: list[Cause], since_s: float) -> bool:
