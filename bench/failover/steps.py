@@ -130,6 +130,10 @@ class SystemUnderTest:
 
     def break_service(self, measure: Measure, number: int) -> None:
         """Send a signal to the service, at a random time between two health checks."""
+        # A check that the previous fault has failed can still restart the replacement. That restart
+        # would count as a very fast recovery from this fault.
+        time.sleep(self._system.check_period_s + self._system.check_timeout_s)
+
         host = self._lab.hosts[self._settle().host]
         time.sleep(random.uniform(0, self._system.check_period_s))
         with self._outage(measure):
