@@ -337,10 +337,12 @@ def _keeps_application_alive(cluster: HistoryView, member: Slot, lost: Run, at_s
     A shutdown replaces the programs one by one, unless they move together. A slow program does not
     count, because its application fails over without it.
     """
-    stop_wait_s = cluster.history.configuration.section(member.program).stop_wait_s
-    if cluster.is_colocated(member) or stop_wait_s > cluster.deadlines.stop_timeout_s:
+    if cluster.is_colocated(member):
         return False
-    return any(run.host == lost.host and run.stopping_s <= at_s < run.end_s for run in member.runs)
+
+    slow = cluster.history.slow_stops(at_s)
+    stopping = (run for run in member.runs if run.stopping_s <= at_s < run.end_s)
+    return any(run.host == lost.host and run not in slow for run in stopping)
 
 
 def _is_repair(found: list[Cause], since_s: float) -> bool:
