@@ -168,6 +168,7 @@ def repeat_interrupted_release(reader: Reader) -> None:
     output = reader.run("! ansible-playbook release.yml -e release=3")
 
     assert "No module named 'missing_module'" in output
+    assert "and was reverted" in output
 
     # The Ansible of Debian 13 prints each error twice.
     assert len(set(re.findall(r"update (\d+) of notes failed", output))) == 1
