@@ -129,11 +129,9 @@ def add_help() -> None:
     _write("usr/share/man/man1/supvisors.1.gz", page)
     for shell, file in COMPLETIONS.items():
         script = _run(
-            *python, "-m", "supvisors.cli", PYTHONPATH=path, _SUPVISORS_COMPLETE=f"source_{shell}"
+            *python, "-m", "supvisors.cli", PYTHONPATH=path, _SUPVISORS_COMPLETE=f"{shell}_source"
         )
-        if shell == "zsh":  # zsh runs this file as the function for the first completion
-            script += '\n_supvisors_completion "$@"\n'
-        _write(file, script.lstrip())  # zsh looks for "#compdef" in the first line
+        _write(file, script)
 
 
 def connect_to_system() -> None:

@@ -29,7 +29,7 @@ def source(directory: Path = CLI) -> str:
     groups: dict[str, list[tuple[int, str]]] = {heading: [] for heading in get_args(Heading)}
     places: dict[str, str] = {}
     for path, function, call in _declarations(directory):
-        name = function.name.lstrip("_").replace("_", "-")
+        name = function.name.replace("_", "-")
         place = f"{path}:{function.lineno}"
         heading, position = map(ast.literal_eval, call.args)
         several = any(

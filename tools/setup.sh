@@ -206,7 +206,7 @@ unpack_systemd_notify() {
     "$place/wrapper" --version >/dev/null && mv "$place/wrapper" "$PEERS/systemd-notify"
 }
 
-# They have an environment of their own: they want another typer than our users get.
+# They have an environment of their own: their libraries must not limit those of our users.
 install_openapi_tools() {
     [ ! -e "$PEERS/openapi/bin/openapi-python-client" ] || return 0
     say "installing the OpenAPI tools into $PEERS/openapi"

@@ -169,7 +169,7 @@ ALLOWED = {
         "client config plugin.config.config_hook plugin.config.expanded_options "
         "plugin.config.program_kind plugin.rpc "
         "keys domain publisher rules files text supervision storage daemon utils web.startup wire",
-        "rich supervisor textual typer zmq",
+        "click rich supervisor textual zmq",
     ),
 }
 

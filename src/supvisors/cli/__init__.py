@@ -13,9 +13,9 @@ _GC_THRESHOLD = 100_000
 
 def main() -> None:
     """Run the command given on the command line, and exit with its status."""
-    # Imports create no garbage, but with the default threshold Typer's import causes about 30
-    # collections, which take 10 ms. The threshold is not set on import, because the client
-    # library loads this package into other programs.
+    # Imports create no garbage, but with the default threshold they cause dozens of collections.
+    # The threshold is not set on import, because the client library loads this package into other
+    # programs.
     gc.set_threshold(_GC_THRESHOLD)
     from supvisors.cli.application import run
 

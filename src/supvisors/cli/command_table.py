@@ -7,13 +7,14 @@ completion fast. To add a command, see `top_level()`.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from importlib import import_module
 from typing import Final, Literal, NamedTuple, TypeVar
 
-import typer
+import click
 
 from supvisors.cli.command_index import INDEX
-from supvisors.cli.remote.several import several
+from supvisors.cli.parsing import as_command
 
 #: The headings of `supvisors --help`, in order.
 Heading = Literal[
@@ -31,7 +32,7 @@ _Function = TypeVar("_Function")
 def top_level(
     heading: Heading, position: int, /, *, several: bool = False
 ) -> Callable[[_Function], _Function]:
-    """Declare a function, or the callback `_NAME` of the `Typer` object `NAME`, as a command.
+    """Declare a function, or a `command_group`, as a command.
 
     This has no effect at run time: `make fmt` copies the arguments, which must be literals, and the
     first line of the docstring to `command_index.py`.
@@ -49,7 +50,7 @@ class CommandRow(NamedTuple):
 
     Attributes:
         module: the module that defines the command, relative to `supvisors.cli`. The function or
-            `Typer` object has the name of the command, with `_` in place of `-`.
+            group has the name of the command, with `_` in place of `-`.
         help: the one-line description in the output of `--help`.
         several: the function takes one name, and is wrapped to accept several names.
     """
@@ -70,12 +71,19 @@ ALIASES: Final = {"logs": "tail"}
 #: The commands that only `--help-all` lists. A hint names them in the situations that need them.
 RARELY_NEEDED: Final = frozenset({"absent", "conciliate", "debug", "fence", "migrate", "unfence"})
 
-#: A function that returns its exit status (None for success), or a `Typer` with subcommands.
-Command = Callable[..., int | None] | typer.Typer
 
-
-def import_command(name: str) -> Command:
-    """Import a command's module, and return the command."""
+@cache
+def load_command(name: str) -> click.Command:
+    """Import a command's module, and return the command's parser."""
     module = import_module(f"supvisors.cli.{COMMANDS[name].module}")
-    command = getattr(module, name.replace("-", "_"))
-    return several(command) if COMMANDS[name].several else command
+    declared = getattr(module, name.replace("-", "_"))
+    if isinstance(declared, click.Group):
+        return declared
+    command = as_command(declared, name)
+    # A negative count is an argument, so that its error can give the valid range.
+    command.context_settings["ignore_unknown_options"] = name == "scale"
+    if COMMANDS[name].several:
+        from supvisors.cli.remote.several import accept_several
+
+        accept_several(command)
+    return command

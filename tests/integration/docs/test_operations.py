@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import typer
 from supervisor.supervisorctl import DefaultControllerPlugin
 
 from supvisors.bus import codec
-from supvisors.cli.command_table import import_command
+from supvisors.cli.application import app
+from supvisors.cli.command_table import load_command
 from supvisors.cli.setup.web_setup import DEFAULT_PORT
 from supvisors.domain.model import AddressState, SupvisorsState
 from tests.support.cli.harness import run_in_new_interpreter
@@ -43,16 +43,11 @@ def commands(program: str) -> list[list[str]]:
 @pytest.mark.parametrize("words", commands("supvisors"), ids=" ".join)
 def test_documented_supvisors_command_is_valid(words: list[str]) -> None:
     name, *rest = words
-    app = import_command(name)
-    if not isinstance(app, typer.Typer):
-        function = app
-        app = typer.Typer()
-        app.command()(function)
-    command: Any = typer.main.get_command(app)
+    command: Any = load_command(name)
     while rest and rest[0] in getattr(command, "commands", ()):
         command = command.commands[rest.pop(0)]
     assert not hasattr(command, "commands"), f"there is no {rest}"
-    command.make_context(name, rest)
+    command.make_context(name, rest, **app.context_settings)
 
 
 def test_documented_supervisorctl_commands_exist() -> None:

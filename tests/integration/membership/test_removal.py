@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
 
+import click
 import pytest
-import typer
 
 from supvisors.cli.commands import roster
 from supvisors.keys import KeyStore
@@ -152,7 +152,7 @@ def test_remove_dead_skips_a_host_whose_supervisord_is_alive(
     )
     roster.remove(dead=True, older_than="1h", yes=True, conf=conf(hosts))
     roster.remove(dead=True, dry_run=True, conf=conf(hosts))
-    with pytest.raises(typer.BadParameter, match="--yes"):
+    with pytest.raises(click.BadParameter, match="--yes"):
         roster.remove(dead=True, conf=conf(hosts))
     assert tuple(states(hosts)) == NAMES
     assert "m1, m2 would be removed" in capsys.readouterr().out

@@ -267,9 +267,9 @@ def replace_key(admin: Administrator) -> None:
     """A host that has joined changes its key; the commands for keys know all hosts."""
     hosts = admin.hosts
     six = list(admin.hosts.by_name)
-    assert rotate(True, None, admin.conf("epsilon")) == 0
+    assert rotate(True, (), admin.conf("epsilon")) == 0
     admin.hand_on_keys(*six)
-    wait_for(lambda: rotate(False, None, admin.conf("epsilon")) == 0, admin.output)
+    wait_for(lambda: rotate(False, (), admin.conf("epsilon")) == 0, admin.output)
     new = admin.store("epsilon").public()
     wait_for(lambda: admin.store("alpha").peers()["epsilon"] == new, hosts.logs)
     admin.output()

@@ -40,7 +40,7 @@ class Operator:
     def rotate(self, name: str, *, make: bool = False) -> tuple[int, str]:
         """Run `keys rotate`, and return its exit status and output."""
         self._capsys.readouterr()
-        return rotate(make, None, self._conf(name)), self._capsys.readouterr().out
+        return rotate(make, (), self._conf(name)), self._capsys.readouterr().out
 
     def _conf(self, name: str) -> str:
         return str(self._hosts.by_name[name].conf)

@@ -141,7 +141,7 @@ def test_a_reload_loads_the_plugin_into_the_supervisord_that_was_running(host: H
 
 
 def test_system_python_and_bundled_python_do_not_see_each_others_libraries(host: Host) -> None:
-    modules = ("supervisor", "psutil", "zmq", "typer", "lxml", "textual", "nats", "debconf")
+    modules = ("supervisor", "psutil", "zmq", "click", "lxml", "textual", "nats", "debconf")
     host.run("touch /usr/lib/python3/dist-packages/debconf.py")
     system = locate(host, "/usr/bin/python3", *modules)
     private = locate(host, PRIVATE_PYTHON, *modules)
@@ -203,7 +203,7 @@ def test_bash_zsh_and_fish_complete_commands(host: Host) -> None:
         $(complete -p supvisors | grep -o '_supvisors[a-z_]*') supvisors; echo $COMPREPLY
     """
     zsh = """
-        autoload compinit; compinit -D; _arguments() { print -r -- "$@" }
+        autoload compinit; compinit -D; _describe() { print -r -- ${(P)3} }
         words=(supvisors undr); CURRENT=2; $_comps[supvisors]
     """
     assert host.run("bash", stdin=bash.encode()) == "undrain"

@@ -95,3 +95,14 @@ def check_one_line(done: subprocess.CompletedProcess[str], status: int, *words: 
 def _environment() -> dict[str, str]:
     """Return the environment without PYTHONUNBUFFERED, which would hide a missing flush."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
+
+
+def completed(*words: str) -> list[str]:
+    """Return the words that bash is offered for the last of the arguments."""
+    done = run(
+        _SUPVISORS_COMPLETE="bash_complete",
+        COMP_WORDS="\n".join(("supvisors", *words)),
+        COMP_CWORD=str(len(words)),
+    )
+    assert done.stderr == ""
+    return [line.removeprefix("plain,") for line in done.stdout.split()]

@@ -9,8 +9,8 @@ from contextlib import redirect_stderr
 from pathlib import Path
 from typing import Any
 
+import click
 import pytest
-import typer
 
 from supvisors.cli.commands.update import update
 from supvisors.cli.remote import deployment
@@ -103,7 +103,7 @@ def test_the_number_of_concurrent_calls_is_limited() -> None:
 def test_nothing_is_updated_without_yes_or_with_an_error_on_a_host(tmp_path: Path) -> None:
     stub = cluster_stub()
     with serving(stub, tmp_path) as conf:
-        with pytest.raises(typer.BadParameter, match="--yes"):
+        with pytest.raises(click.BadParameter, match="--yes"):
             update(conf=conf)
 
         stub.answers["preview_deployment"] = preview({"a": READING}, problems={"b": "invalid"})

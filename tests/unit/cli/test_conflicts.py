@@ -6,8 +6,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+import click
 import pytest
-import typer
 
 from supvisors.cli.commands.conflicts import STRATEGIES, conciliate
 from supvisors.cli.commands.status import status
@@ -64,5 +64,5 @@ def test_conciliate_sends_the_strategy_and_reports_the_result(
 
 
 def test_conciliate_with_a_process_but_without_keep_suggests_keep() -> None:
-    with pytest.raises(typer.BadParameter, match="--keep HOST shop:db"):
+    with pytest.raises(click.BadParameter, match="--keep HOST shop:db"):
         conciliate("shop:db")

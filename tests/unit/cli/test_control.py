@@ -9,8 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import click
 import pytest
-import typer
 
 from supvisors.cli.commands.control import start, stop
 from supvisors.client.errors import CommandError
@@ -37,7 +37,7 @@ def test_incompatible_options_are_rejected_before_any_request(
     command: Callable[..., None], options: dict[str, Any], words: str, tmp_path: Path
 ) -> None:
     stub = Stub()
-    with serving(stub, tmp_path) as conf, pytest.raises(typer.BadParameter, match=words):
+    with serving(stub, tmp_path) as conf, pytest.raises(click.BadParameter, match=words):
         command(**options, conf=conf)
     assert stub.requests == []
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+import click
 import pytest
-import typer
 
 from supvisors.cli.commands.hosts import drain, restart, shutdown, undrain
 from supvisors.client.errors import CommandError
@@ -58,7 +58,7 @@ def test_drain_to_an_outdated_host_needs_confirmation(
     stub.answers["get_all_process_info"] = []
     with serving(stub, tmp_path) as conf, pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys.stdin, "isatty", lambda: is_terminal)
-        patch.setattr(typer, "confirm", lambda _question: answer)
+        patch.setattr(click, "confirm", lambda _question: answer)
         with suppress(CommandError):
             drain("beta", yes=yes, conf=conf)
     assert ("examine_host", "gamma") in stub.asked
@@ -110,7 +110,7 @@ def test_cluster_restart_asks_for_confirmation_on_a_terminal(
         return answer
 
     monkeypatch.setattr(sys.stdin, "isatty", lambda: True, raising=False)
-    monkeypatch.setattr(typer, "confirm", confirm)
+    monkeypatch.setattr(click, "confirm", confirm)
     stub = Stub(get_all_addresses_info=ADDRESSES)
     with serving(stub, tmp_path) as conf:
         if answer:

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-NEVER = ("lxml", "psutil", "starlette", "uvicorn", "textual")
+NEVER = ("lxml", "psutil", "starlette", "uvicorn", "textual", "pydantic")
 
 
 def imported(*arguments: str) -> set[str]:
@@ -44,7 +44,7 @@ def imported(*arguments: str) -> set[str]:
         (
             ["supvisors.agent"],
             math.inf,
-            ["rich", "typer", "supervisor", "supvisors.cli", "supvisors.agent.relay", "nats"],
+            ["rich", "click", "supervisor", "supvisors.cli", "supvisors.agent.relay", "nats"],
         ),
     ],
     ids=["help", "status", "agent"],
@@ -57,11 +57,11 @@ def test_each_entry_point_imports_no_banned_module_and_few_supvisors_modules(
     assert 0 < sum(module.startswith("supvisors.") for module in modules) <= ours_max
 
 
-def test_importing_the_package_neither_loads_typer_nor_changes_the_gc_threshold() -> None:
-    """`main()` must raise the threshold before Typer is imported, and only for the command."""
+def test_importing_the_package_neither_loads_click_nor_changes_the_gc_threshold() -> None:
+    """`main()` must raise the threshold before Click is imported, and only for the command."""
     program = (
         "import gc, sys; before = gc.get_threshold(); import supvisors.cli; "
-        "print('typer' in sys.modules, gc.get_threshold() != before)"
+        "print('click' in sys.modules, gc.get_threshold() != before)"
     )
     command = [sys.executable, "-c", program]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)

@@ -47,7 +47,7 @@ def test_unreachable_peers_block_a_rotation_until_they_are_excluded(
     monkeypatch.setattr(key_probe, "PROBE_TIMEOUT_S", 0.3)
     host = Host(tmp_path)
     host.store.add("beta", new_key())
-    assert rotate(False, None, host.conf) == 1
+    assert rotate(False, (), host.conf) == 1
     assert_mentions(capsys.readouterr().err, "created", "old key", "active")
     export(host.conf)
     name, key, new = capsys.readouterr().out.split()
@@ -59,7 +59,7 @@ def test_unreachable_peers_block_a_rotation_until_they_are_excluded(
         "host\n"
     )
     assert capsys.readouterr().out == output
-    assert rotate(True, None, host.conf) == 0, "--make changes nothing now"
+    assert rotate(True, (), host.conf) == 0, "--make changes nothing now"
     assert host.store.public() == host.key
 
     assert rotate(False, ["beta", "gamma"], host.conf) == 0

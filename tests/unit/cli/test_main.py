@@ -7,18 +7,24 @@ import subprocess
 import sys
 from pathlib import Path
 
+import click
 import pytest
-import typer
 
 from supvisors import __version__
-from supvisors.cli.command_table import COMMANDS, import_command
+from supvisors.cli.command_table import COMMANDS, load_command
 from supvisors.config import OPTIONS
-from tests.support.cli.harness import TIMEOUT_S, check_one_line, run, run_in_new_interpreter
+from tests.support.cli.harness import (
+    TIMEOUT_S,
+    check_one_line,
+    completed,
+    run,
+    run_in_new_interpreter,
+)
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
 #: The commands that have subcommands.
-HOLDERS = {name for name in COMMANDS if isinstance(import_command(name), typer.Typer)}
+HOLDERS = {name for name in COMMANDS if isinstance(load_command(name), click.Group)}
 
 
 def words(text: str) -> str:
@@ -70,11 +76,7 @@ def test_every_command_has_help(name: str) -> None:
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_the_command_list_shows_the_first_line_of_each_commands_help(name: str) -> None:
-    command = import_command(name)
-    if isinstance(command, typer.Typer):  # a command with subcommands
-        assert command.registered_callback is not None
-        command = command.registered_callback.callback or print
-    assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name].help
+    assert (load_command(name).help or "").partition("\n")[0] == COMMANDS[name].help
 
 
 @pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "version", *HOLDERS}))
@@ -137,8 +139,7 @@ def test_the_console_script_matches_the_module_entry_point() -> None:
         (["check", "a", "-c", "b"], ["not both", "See 'supvisors check --help'"]),
         (["events", "foo"], ["'foo' is not a kind of event", "supvisors, address, application"]),
         (["events", "--port", "0"], ["--port", "1<=x<=65535"]),
-        # The type's name is typer's: "int range" or "integer range", by its version.
-        (["events", "--port", "x"], ["--port", "'x' is not a valid int", "events --help'"]),
+        (["events", "--port", "x"], ["--port", "'x' is not a valid integer", "events --help'"]),
         (["events", "--count", "0"], ["--count"]),
         (["events", "--seconds", "-1"], ["--seconds"]),
         (["events", "--since", "yesterday"], ["'yesterday'", "2h"]),
@@ -206,10 +207,31 @@ def test_help_does_not_import_heavy_libraries() -> None:
     ],
 )
 def test_shell_completion_offers_commands_and_options(line: str, completions: list[str]) -> None:
-    done = run(
-        _SUPVISORS_COMPLETE="complete_bash",
-        COMP_WORDS=line.replace(" ", "\n"),
-        COMP_CWORD=str(line.count(" ")),
+    assert completed(*line.split(" ")[1:]) == completions
+
+
+def test_installed_completion_works_in_a_new_bash(tmp_path: Path) -> None:
+    (tmp_path / ".bashrc").write_bytes(b"# caf\xe9, without a line end")
+    for _ in range(2):
+        assert run("--install-completion", HOME=str(tmp_path), SHELL="/bin/bash").returncode == 0
+    assert (tmp_path / ".bashrc").read_bytes().count(b"source ") == 1
+
+    script = """
+        source ~/.bashrc; COMP_WORDS=(supvisors undr); COMP_CWORD=1
+        $(complete -p supvisors | grep -o '_supvisors[a-z_]*') supvisors; echo $COMPREPLY
+    """
+    path = f"{Path(sys.executable).parent}:{os.defpath}"
+    offered = subprocess.check_output(
+        ["bash", "-c", script], env={"HOME": str(tmp_path), "PATH": path}, timeout=TIMEOUT_S
     )
-    assert done.stdout.split() == completions
-    assert done.stderr == ""
+    assert offered == b"undrain\n"
+
+
+def test_completion_for_an_unknown_shell_names_the_known_ones() -> None:
+    check_one_line(run("--show-completion", SHELL="/bin/tcsh"), 1, "'tcsh'", "bash, zsh, fish")
+
+
+def test_completion_lets_the_shell_offer_files_for_a_file_name() -> None:
+    words = "supvisors\ncluster\nrestore\nba"
+    done = run(_SUPVISORS_COMPLETE="bash_complete", COMP_WORDS=words, COMP_CWORD="3")
+    assert done.stdout == "file,ba\n"

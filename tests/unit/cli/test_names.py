@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from supvisors.cli.remote.names import is_process, matches_name, plan_involves, rejoin_colons
-from tests.support.cli.harness import BASE, run, write
+from tests.support.cli.harness import BASE, completed, write
 from tests.support.cli.stub import Stub, refused, serving
 
 STATUS: Any = {
@@ -81,16 +81,6 @@ def test_words_that_bash_splits_at_colons_are_rejoined(
     assert environment["COMP_WORDS"].split("\n") == joined
     assert environment["COMP_CWORD"] == str(len(joined) - 1)
     assert environment.get("_SUPVISORS_COMPLETE_PREFIX", "") == prefix
-
-
-def completed(*words: str) -> list[str]:
-    done = run(
-        _SUPVISORS_COMPLETE="complete_bash",
-        COMP_WORDS="\n".join(("supvisors", *words)),
-        COMP_CWORD=str(len(words)),
-    )
-    assert done.stderr == ""
-    return done.stdout.split()
 
 
 @pytest.mark.slow

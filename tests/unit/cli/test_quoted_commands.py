@@ -5,17 +5,15 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from supvisors.cli.application import load_command
-from supvisors.cli.command_table import ALIASES, COMMANDS
+from supvisors.cli.command_table import ALIASES, COMMANDS, load_command
 from tests.support.tree import ROOT
 
 QUOTED = re.compile(r"(?:['`]|<code>|\n  +(?=.*  ))supvisors\s+([a-z].*?)(?:['`<|]|  |$)", re.M)
-load = cache(load_command)
 
 
 def texts(file: Path) -> Iterator[str]:
@@ -33,7 +31,7 @@ def exists(line: str) -> bool:
     name, *words = line.split()
     if name not in COMMANDS.keys() | ALIASES:
         return False
-    command = load(ALIASES.get(name, name))
+    command: Any = load_command(ALIASES.get(name, name))
     while hasattr(command, "commands") and words and re.match("[a-z]", words[0]):
         if (command := command.commands.get(words.pop(0))) is None:
             return False

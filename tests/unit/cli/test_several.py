@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.application import app
-from supvisors.cli.command_table import import_command
+from supvisors.cli.remote.several import for_each
 from supvisors.client.errors import CommandError
 from tests.support.cli.stub import Stub, refused, running_on_beta, serving
 
@@ -70,13 +70,9 @@ def test_ctrl_c_skips_the_remaining_names() -> None:
         except KeyboardInterrupt:
             raise CommandError("stopped waiting") from None
 
-    from supvisors.cli.remote.names import NameArgument
-    from supvisors.cli.remote.several import several
-
-    interrupted.__annotations__["name"] = NameArgument
     done: list[str] = []
     with pytest.raises(CommandError):
-        several(interrupted)(name=["a", "b"])
+        for_each(["a", "b"], interrupted)
     assert done == ["a"]
 
 
@@ -87,7 +83,6 @@ COMMAND_NAMES = "start stop restart why tail enable disable drain undrain fence 
 def test_usage_shows_that_the_command_accepts_several_names(
     command_name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert import_command(command_name).__name__ == command_name  # type: ignore[union-attr]
     call(command_name, "--help")
     usage = capsys.readouterr().out.partition("\n\n")[0]
     assert "..." in usage, usage

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import os
 import time
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.api.results import RestoreBody
 from supvisors.cli.errors import print_error
+from supvisors.cli.parsing import PATH
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.cli.remote.names import json_option
+from supvisors.cli.setup.conf_option import conf_option
+from supvisors.cli.show.question import ask_user, dry_run_option, yes_option
 from supvisors.client.errors import CommandError
 from supvisors.daemon.atomic_file import write_file
 from supvisors.text.plain_text import in_xml, printable
@@ -23,12 +24,13 @@ from supvisors.text.plain_text import in_xml, printable
 BYTES_MAX: Final = 32 * 1024 * 1024
 POLL_S: Final = 1.0
 
-FileArgument = Annotated[
-    str, typer.Argument(metavar="FILE", show_default=False, help="The backup file.")
-]
+file_argument = click.argument("file", type=PATH, metavar="FILE", help="The backup file.")
 
 
-def backup(file: FileArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@file_argument
+@json_option
+@conf_option
+def backup(file: str, as_json: bool = False, conf: str | None = None) -> None:
     """Save the state of the cluster in a file.
 
     The backup has the hosts, fences, drains, stored rules, completed jobs, and the programs that
@@ -51,22 +53,27 @@ def backup(file: FileArgument, as_json: JsonOption = False, conf: ConfOption = N
     print_result("get_backup", {"file": path}, printable(done), as_json)
 
 
+@file_argument
+@dry_run_option
+@click.option("--force", is_flag=True, help="Accept a backup that seems to be of another cluster.")
+@click.option(
+    "--timeout",
+    "timeout_s",
+    type=click.IntRange(min=0),
+    metavar="SECONDS",
+    help="How long to wait for the hosts to report.",
+)
+@yes_option
+@json_option
+@conf_option
 def restore(
-    file: FileArgument,
-    dry_run: DryRunOption = False,
-    force: Annotated[
-        bool,
-        typer.Option("--force", help="Accept a backup that seems to be of another cluster."),
-    ] = False,
-    timeout_s: Annotated[
-        int,
-        typer.Option(
-            "--timeout", min=0, metavar="SECONDS", help="How long to wait for the hosts to report."
-        ),
-    ] = 30,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    file: str,
+    dry_run: bool = False,
+    force: bool = False,
+    timeout_s: int = 30,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Restore the state of the cluster from a backup.
 
@@ -77,7 +84,7 @@ def restore(
     text = _read(file)
     agent = server.connect(conf)
     if as_json and not (yes or dry_run):
-        raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
+        raise click.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not yes:
         with server.sending_file():
             preview = agent.restore_backup(text, dry_run=True, force=force)

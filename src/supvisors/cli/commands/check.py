@@ -5,16 +5,16 @@ from __future__ import annotations
 import inspect
 import json
 from collections.abc import Sequence
-from typing import Annotated
 
-import typer
+import click
 from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, concealed
+from supvisors.cli.parsing import PATH
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.config_checks import (
     ConfFindings,
     Finding,
@@ -33,16 +33,10 @@ STYLES = {Severity.ERROR: "bold red", Severity.WARNING: "yellow", Severity.INFO:
 
 
 @top_level("Set up", 30)
-def check(
-    file: Annotated[
-        str | None,
-        typer.Argument(metavar="CONF", show_default=False, help="The supervisord.conf to check."),
-    ] = None,
-    conf: ConfOption = None,
-    as_json: Annotated[
-        bool, typer.Option("--json", help="Print the result as a JSON object.")
-    ] = False,
-) -> int:
+@click.argument("file", type=PATH, metavar="CONF", help="The supervisord.conf to check.")
+@conf_option
+@click.option("--json", "as_json", is_flag=True, help="Print the result as a JSON object.")
+def check(file: str | None = None, conf: str | None = None, as_json: bool = False) -> int:
     """Check a supervisord.conf for errors.
 
     Reads CONF and the files that it includes in the same way as supervisord, and prints one line
@@ -59,7 +53,7 @@ def check(
     does not affect a running cluster.
     """
     if file is not None and conf is not None:
-        raise typer.BadParameter("give the file either as CONF or with -c CONF, not both")
+        raise click.BadParameter("give the file either as CONF or with -c CONF, not both")
     reading = supervisor_conf.read(conf_file.find(file if file is not None else conf))
     examination = examine(reading)
     if as_json:

@@ -7,24 +7,19 @@ that scripts can capture it.
 from __future__ import annotations
 
 import json
-from typing import Annotated
 
-import typer
+import click
 
+from supvisors.cli.command_group import command_group
 from supvisors.cli.errors import print_notice
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.parsing import PATH
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.key_target import as_command_error, key_target_of
 from supvisors.keys import KeyKind, make_pair_file, public_of_file
 
-client = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
-NameArgument = Annotated[
-    str, typer.Argument(metavar="NAME", help="A name that identifies the client.")
-]
-
-
-@client.callback()
-def _client(ctx: typer.Context) -> None:
+@command_group
+def client() -> None:
     """Manage the keys of event clients that run on other hosts.
 
     \b
@@ -37,46 +32,37 @@ def _client(ctx: typer.Context) -> None:
     host's public key, which 'supvisors keys show' prints. A client key only allows receiving
     events; it cannot be used to join the cluster.
     """
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
 
 
-@client.command("make")
-def make(
-    file: Annotated[
-        str, typer.Argument(metavar="FILE", help="New file to store the secret key in.")
-    ],
-) -> None:
+name_argument = click.argument("name", metavar="NAME", help="A name that identifies the client.")
+
+
+@client.subcommand("make")
+@click.argument("file", type=PATH, metavar="FILE", help="New file to store the secret key in.")
+def make(file: str) -> None:
     """Create a key pair for a client, and print the public key."""
     with as_command_error():
         print(make_pair_file(file))
 
 
-@client.command("show")
-def show(
-    file: Annotated[
-        str, typer.Argument(metavar="FILE", help="A file created by 'supvisors keys client make'.")
-    ],
-) -> None:
+@client.subcommand("show")
+@click.argument(
+    "file", type=PATH, metavar="FILE", help="A file created by 'supvisors keys client make'."
+)
+def show(file: str) -> None:
     """Print the public key that matches the secret key in FILE."""
     with as_command_error():
         print(public_of_file(file))
 
 
-@client.command("add")
-def add(
-    name: NameArgument,
-    key: Annotated[
-        str,
-        typer.Argument(
-            metavar="KEY", help="The public key printed by 'supvisors keys client make'."
-        ),
-    ],
-    conf: ConfOption = None,
-    replace: Annotated[
-        bool, typer.Option("--replace", help="Replace the key if the client already has one.")
-    ] = False,
-) -> None:
+@client.subcommand("add")
+@name_argument
+@click.argument(
+    "key", metavar="KEY", help="The public key printed by 'supvisors keys client make'."
+)
+@conf_option
+@click.option("--replace", is_flag=True, help="Replace the key if the client already has one.")
+def add(name: str, key: str, conf: str | None = None, replace: bool = False) -> None:
     """Add the public key of a client, allowing it to receive events.
 
     Put the key in single quotes, because it contains characters that are special to the shell.
@@ -90,19 +76,20 @@ def add(
         )
 
 
-@client.command("remove")
-def remove(name: NameArgument, conf: ConfOption = None) -> None:
+@client.subcommand("remove")
+@name_argument
+@conf_option
+def remove(name: str, conf: str | None = None) -> None:
     """Remove the key of a client, and disconnect the client."""
     target = key_target_of(conf)
     with target.open() as store:
         store.remove(name, KeyKind.CLIENT)
 
 
-@client.command("list")
-def list_keys(
-    conf: ConfOption = None,
-    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
-) -> None:
+@client.subcommand("list")
+@conf_option
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+def list_keys(conf: str | None = None, as_json: bool = False) -> None:
     """List the authorized clients and their public keys."""
     target = key_target_of(conf)
     with target.open() as store:

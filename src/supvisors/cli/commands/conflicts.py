@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import json
 from functools import partial
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.parsing import complete_from
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, with_progress
-from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_involves
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import as_namespec, json_option, keep_option, plan_involves
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import ConciliationStrategy, namespec
@@ -52,21 +53,19 @@ def show_conflicts(agent: AgentClient, as_json: bool) -> None:
 
 
 @top_level("Troubleshoot", 50)
+@click.argument(
+    "strategy",
+    metavar="STRATEGY|NAME",
+    help=f"{', '.join(STRATEGIES)}. "
+    "The default is conciliation_strategy in [supvisors]. "
+    "With --keep, the name of the program or application.",
+    shell_complete=complete_from(STRATEGIES),
+)
+@keep_option
+@json_option
+@conf_option
 def conciliate(
-    strategy: Annotated[
-        str,
-        typer.Argument(
-            metavar="STRATEGY|NAME",
-            show_default=False,
-            help=f"{', '.join(STRATEGIES)}. "
-            "The default is conciliation_strategy in [supvisors]. "
-            "With --keep, the name of the program or application.",
-            autocompletion=lambda: STRATEGIES,
-        ),
-    ] = "",
-    keep: KeepOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    strategy: str = "", keep: str | None = None, as_json: bool = False, conf: str | None = None
 ) -> None:
     """Resolve conflicts by stopping duplicate copies of programs.
 
@@ -99,7 +98,7 @@ def conciliate(
         _keep_copy(strategy, keep, as_json, conf)
         return
     if ":" in strategy:
-        raise typer.BadParameter(
+        raise click.BadParameter(
             f"{strategy} is not a strategy. Hint: to resolve the conflict of one program, run "
             f"'supvisors conciliate --keep HOST {strategy}'"
         )
@@ -110,7 +109,7 @@ def conciliate(
 
 def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
     if not name:
-        raise typer.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
+        raise click.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
     agent = server.connect(conf)
     call = partial(agent.keep_copy, as_namespec(name), host)
     with_progress(agent, call, f"stop of the other copies of {name}", partial(plan_involves, name))

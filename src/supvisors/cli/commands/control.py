@@ -4,105 +4,102 @@ from __future__ import annotations
 
 from contextlib import nullcontext
 from functools import partial
-from typing import Annotated
 
-import typer
+import click
 
 from supvisors.api.results import ControlBody, PlanBody
 from supvisors.api.table import HEALTHY_TIME_S
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
+from supvisors.cli.parsing import complete_from
 from supvisors.cli.remote.failure_output import showing_failure_output
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import (
-    AddressArgument,
-    AddressOption,
-    AnyOption,
-    JsonOption,
-    NameArgument,
-    NoWaitOption,
-    StartAllOption,
-    StopAllOption,
+    address_argument,
+    address_option,
+    any_option,
     as_namespec,
     expand,
+    json_option,
+    name_argument,
+    no_wait_option,
     plan_involves,
+    start_all_option,
+    stop_all_option,
 )
 from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.planned_move import confirm_move
 from supvisors.cli.remote.server import connect
-from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.cli.setup.conf_option import conf_option
+from supvisors.cli.show.question import ask_user, yes_option
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import StartingStrategy
 from supvisors.text.plain_text import printable
 from supvisors.text.signal_names import signal_name
 
-StrategyOption = Annotated[
-    str,
-    typer.Option(
-        metavar="STRATEGY",
-        show_default=False,
-        help="How to choose the host: CONFIG (0) takes the first suitable host that the rules "
-        "file lists for the program. LESS_LOADED (1) takes the least loaded host, and "
-        "MOST_LOADED (2) the most loaded. A host's load is the total expected_loading of its "
-        "programs. LOCAL (3) takes this host. LESS_LOADED_NODE (4) and MOST_LOADED_NODE (5) first "
-        "compare machines, which can have several hosts. The default is the configured "
-        "starting_strategy.",
-        autocompletion=lambda: [strategy.name for strategy in StartingStrategy],
-    ),
-]
-HereOption = Annotated[
-    bool,
-    typer.Option(
-        "--here",
-        help="Start a process on this host, regardless of the rules and of copies on other hosts. "
-        "This works without a master. For an application and with --any, it means --strategy "
-        "LOCAL.",
-    ),
-]
-ArgsOption = Annotated[
-    str,
-    typer.Option(
-        "--args",
-        metavar="ARGUMENTS",
-        show_default=False,
-        help="Append these arguments to the program's command line, until it is stopped.",
-    ),
-]
-RollingOption = Annotated[
-    int | None,
-    typer.Option(
-        metavar="K",
-        min=1,
-        show_default=False,
-        help="Restart the running processes K at a time, and abort if one fails.",
-    ),
-]
-HealthyTimeOption = Annotated[
-    int,
-    typer.Option(
-        "--healthy-time",
-        metavar="SECONDS",
-        min=0,
-        help="How long the new processes must run without a failure before a rolling update or "
-        "restart continues.",
-    ),
-]
+strategy_option = click.option(
+    "--strategy",
+    metavar="STRATEGY",
+    help="How to choose the host: CONFIG (0) takes the first suitable host that the rules "
+    "file lists for the program. LESS_LOADED (1) takes the least loaded host, and "
+    "MOST_LOADED (2) the most loaded. A host's load is the total expected_loading of its "
+    "programs. LOCAL (3) takes this host. LESS_LOADED_NODE (4) and MOST_LOADED_NODE (5) first "
+    "compare machines, which can have several hosts. The default is the configured "
+    "starting_strategy.",
+    shell_complete=complete_from([strategy.name for strategy in StartingStrategy]),
+)
+here_option = click.option(
+    "--here",
+    is_flag=True,
+    help="Start a process on this host, regardless of the rules and of copies on other hosts. "
+    "This works without a master. For an application and with --any, it means --strategy "
+    "LOCAL.",
+)
+args_option = click.option(
+    "--args",
+    "extra_args",
+    metavar="ARGUMENTS",
+    help="Append these arguments to the program's command line, until it is stopped.",
+)
+rolling_option = click.option(
+    "--rolling",
+    type=click.IntRange(min=1),
+    metavar="K",
+    help="Restart the running processes K at a time, and abort if one fails.",
+)
+healthy_time_option = click.option(
+    "--healthy-time",
+    "healthy_time_s",
+    type=click.IntRange(min=0),
+    metavar="SECONDS",
+    help="How long the new processes must run without a failure before a rolling update or "
+    "restart continues.",
+)
 
 
 @top_level("Control programs", 10, several=True)
+@name_argument
+@start_all_option
+@any_option
+@strategy_option
+@args_option
+@here_option
+@address_option
+@no_wait_option
+@json_option
+@conf_option
 def start(
-    name: NameArgument = "",
-    is_all: StartAllOption = False,
-    pattern: AnyOption = None,
-    strategy: StrategyOption = "",
-    extra_args: ArgsOption = "",
-    here: HereOption = False,
-    address: AddressOption = None,
-    no_wait: NoWaitOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str = "",
+    is_all: bool = False,
+    pattern: str | None = None,
+    strategy: str = "",
+    extra_args: str = "",
+    here: bool = False,
+    address: str | None = None,
+    no_wait: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Start programs or applications.
 
@@ -154,14 +151,21 @@ def start(
 
 
 @top_level("Control programs", 20, several=True)
+@name_argument
+@stop_all_option
+@yes_option
+@address_option
+@no_wait_option
+@json_option
+@conf_option
 def stop(
-    name: NameArgument = "",
-    is_all: StopAllOption = False,
-    yes: YesOption = False,
-    address: AddressOption = None,
-    no_wait: NoWaitOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str = "",
+    is_all: bool = False,
+    yes: bool = False,
+    address: str | None = None,
+    no_wait: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Stop programs or applications.
 
@@ -199,16 +203,25 @@ def stop(
 
 
 @top_level("Control programs", 30, several=True)
+@name_argument
+@strategy_option
+@args_option
+@address_option
+@rolling_option
+@healthy_time_option
+@no_wait_option
+@json_option
+@conf_option
 def restart(
-    name: NameArgument,
-    strategy: StrategyOption = "",
-    extra_args: ArgsOption = "",
-    address: AddressOption = None,
-    rolling: RollingOption = None,
-    healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
-    no_wait: NoWaitOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str,
+    strategy: str = "",
+    extra_args: str = "",
+    address: str | None = None,
+    rolling: int | None = None,
+    healthy_time_s: int = HEALTHY_TIME_S,
+    no_wait: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Restart programs or applications.
 
@@ -235,12 +248,17 @@ def restart(
 
 
 @top_level("Control programs", 35)
+@click.argument("given", metavar="SIGNAL", help="A name like HUP, or a number.")
+@name_argument
+@address_option
+@json_option
+@conf_option
 def signal(
-    given: Annotated[str, typer.Argument(metavar="SIGNAL", help="A name like HUP, or a number.")],
-    name: NameArgument,
-    address: AddressOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    given: str,
+    name: str,
+    address: str | None = None,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Send a signal to all copies of a program.
 
@@ -251,19 +269,25 @@ def signal(
     try:
         known = signal_name(given)
     except ValueError as error:
-        raise typer.BadParameter(str(error)) from None
+        raise click.BadParameter(str(error)) from None
     outcome = connect(conf).signal_programs(name, known, address=address or "")
     print_result("signal_programs", True, printable(outcome["message"]), as_json)
 
 
 @top_level("Control programs", 40)
+@name_argument
+@address_argument
+@no_wait_option
+@yes_option
+@json_option
+@conf_option
 def move(
-    name: NameArgument,
-    host: AddressArgument,
-    no_wait: NoWaitOption = False,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str,
+    address: str,
+    no_wait: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Move a program to another host.
 
@@ -279,20 +303,23 @@ def move(
     fails, unless you pass --yes.
     """
     agent = connect(conf)
-    confirm_move(agent, partial(agent.plan_on_host, as_namespec(name), "move", host), yes=yes)
-    call = partial(agent.move_process, as_namespec(name), host, wait=not no_wait)
-    with_progress(agent, call, f"move of {name} to {host}", partial(_involves, agent, name))
-    text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"
+    confirm_move(agent, partial(agent.plan_on_host, as_namespec(name), "move", address), yes=yes)
+    call = partial(agent.move_process, as_namespec(name), address, wait=not no_wait)
+    with_progress(agent, call, f"move of {name} to {address}", partial(_involves, agent, name))
+    text = (
+        requested(f"move of {name} to {address}") if no_wait else f"{name} is running on {address}"
+    )
     print_result("move_process", True, text, as_json)
 
 
 @top_level("Control programs", 45)
+@click.argument("name", metavar="GROUP:PROGRAM", help="A program with numprocs.")
+@click.argument("count", metavar="N", help="The count, from 0 to numprocs.")
+@no_wait_option
+@json_option
+@conf_option
 def scale(
-    name: Annotated[str, typer.Argument(metavar="GROUP:PROGRAM", help="A program with numprocs.")],
-    count: Annotated[str, typer.Argument(metavar="N", help="The count, from 0 to numprocs.")],
-    no_wait: NoWaitOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str, count: str, no_wait: bool = False, as_json: bool = False, conf: str | None = None
 ) -> None:
     """Set how many processes of a program run.
 
@@ -300,7 +327,7 @@ def scale(
     stays stopped. The count is stored until you change it.
     """
     if not count.isdecimal():
-        raise typer.BadParameter(f"{count} is not a count. Hint: give the new total without a sign")
+        raise click.BadParameter(f"{count} is not a count. Hint: give the new total without a sign")
     agent = connect(conf)
     call = partial(agent.scale, name, int(count), wait=not no_wait)
     _run(agent, call, "scaling", name.partition(":")[0], as_json)
@@ -332,26 +359,26 @@ def check_start_selection(
     """Raise a usage error unless the options of a start fit exactly one command of the API."""
     _check_one_of({"NAME": name != "", "--all": is_all, "--any": pattern is not None})
     if is_all and (address or extra_args or here or strategy):
-        raise typer.BadParameter(
+        raise click.BadParameter(
             "--all cannot be combined with --host, --args, --here or --strategy"
         )
     if pattern is not None and address:
-        raise typer.BadParameter("--any cannot be combined with --host")
+        raise click.BadParameter("--any cannot be combined with --host")
     if pattern is not None and here and strategy:
-        raise typer.BadParameter("--here cannot be combined with --strategy")
+        raise click.BadParameter("--here cannot be combined with --strategy")
 
 
 def check_stop_selection(name: str, is_all: bool, address: str | None) -> None:
     """Raise a usage error unless the options of a stop fit exactly one command of the API."""
     _check_one_of({"NAME": name != "", "--all": is_all})
     if is_all and address:
-        raise typer.BadParameter("--all cannot be combined with --host")
+        raise click.BadParameter("--all cannot be combined with --host")
 
 
 def _check_one_of(choices: dict[str, bool]) -> None:
     given = [each for each, is_given in choices.items() if is_given]
     if not given:
         first, *others = choices
-        raise typer.BadParameter(f"{first} is missing; give it, or {' or '.join(others)}")
+        raise click.BadParameter(f"{first} is missing; give it, or {' or '.join(others)}")
     if len(given) > 1:
-        raise typer.BadParameter(f"{given[1]} cannot be combined with {given[0]}")
+        raise click.BadParameter(f"{given[1]} cannot be combined with {given[0]}")

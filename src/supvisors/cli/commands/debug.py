@@ -2,34 +2,33 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+import click
 
-import typer
-
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.record import record
 from supvisors.cli.commands.replay import replay
 from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.parsing import complete_from
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption, complete_address
-from supvisors.cli.setup.conf_option import ConfOption
-
-debug = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
-debug.command()(record)
-debug.command()(replay)
+from supvisors.cli.remote.names import complete_address, json_option
+from supvisors.cli.setup.conf_option import conf_option
 
 
 @top_level("Troubleshoot", 60)
-@debug.callback()
-def _debug(ctx: typer.Context) -> None:
+@command_group
+def debug() -> None:
     """Investigate a bug, or record and replay events."""
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
 
 
-@debug.command()
-def dump(conf: ConfOption = None) -> None:
+debug.subcommand()(record)
+debug.subcommand()(replay)
+
+
+@debug.subcommand()
+@conf_option
+def dump(conf: str | None = None) -> None:
     """Print everything from which the master decides starts and stops.
 
     The output is TOML. It contains the hosts, the rules, the operators' commands, the assignments
@@ -41,31 +40,24 @@ def dump(conf: ConfOption = None) -> None:
         print(text, end="")
 
 
-@debug.command()
-def loglevel(
-    level: Annotated[
-        str,
-        typer.Argument(
-            metavar="LEVEL",
-            show_default=False,
-            help="The lowest level to log: critical, error, warn, info or debug.",
-            autocompletion=lambda: ["critical", "error", "warn", "info", "debug"],
-        ),
-    ],
-    address: Annotated[
-        str,
-        typer.Option(
-            "--host",
-            "--address",
-            metavar="HOST",
-            show_default=False,
-            help="The host whose agent to change. The default is this host.",
-            autocompletion=complete_address,
-        ),
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
-) -> None:
+@debug.subcommand()
+@click.argument(
+    "level",
+    metavar="LEVEL",
+    help="The lowest level to log: critical, error, warn, info or debug.",
+    shell_complete=complete_from(["critical", "error", "warn", "info", "debug"]),
+)
+@click.option(
+    "--host",
+    "--address",
+    "address",
+    metavar="HOST",
+    help="The host whose agent to change. The default is this host.",
+    shell_complete=complete_address,
+)
+@json_option
+@conf_option
+def loglevel(level: str, address: str = "", as_json: bool = False, conf: str | None = None) -> None:
     """Change the log level of a host's agent.
 
     The level applies until the agent restarts. To keep it, set loglevel in [supvisors].

@@ -8,8 +8,8 @@ from typing import Final
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import AddressArgument, JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import address_argument, json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -19,7 +19,10 @@ TIMEOUT_S: Final = 60.0
 POLL_S: Final = 0.25
 
 
-def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def promote(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Make a member a director, in a star or in NATS mode.
 
     The agent on that host restarts, and its programs keep running. All hosts save the new list of
@@ -33,7 +36,10 @@ def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     print_result("promote", True, f"{address} is now a director", as_json)
 
 
-def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def demote(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Make a director a member, in a star or in NATS mode.
 
     The host may be the master, or may be down. Its agent restarts, and its programs keep running.

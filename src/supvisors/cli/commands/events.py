@@ -5,24 +5,24 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Annotated
 
-import typer
+import click
 from rich.text import Text
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.parsing import PATH, complete_from
 from supvisors.cli.remote.names import as_namespec, expand, namespec_of
 from supvisors.cli.remote.server import connect
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.event_port import (
-    KeyOption,
-    PortOption,
-    SecondsOption,
-    ServerKeyOption,
     configured_event_port,
     curve_keys_of,
+    key_option,
+    port_option,
+    seconds_option,
+    server_key_option,
 )
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.cursor_file import CursorFile
@@ -30,11 +30,11 @@ from supvisors.cli.show.event_stream import Emit, EventQuery, show_events
 from supvisors.cli.show.json_lines import print_json
 from supvisors.cli.show.show import clock_text, line
 from supvisors.cli.show.streaming import (
-    AddressOption,
-    ApplicationOption,
-    ProcessOption,
-    SinceOption,
+    address_option,
+    application_option,
     as_since,
+    process_option,
+    since_option,
 )
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError
@@ -45,53 +45,59 @@ from supvisors.wire.sync.outputs import Event, Status
 
 
 @top_level("Monitor", 40)
+@click.argument(
+    "headers",
+    nargs=-1,
+    metavar="HEADER",
+    help=f"The kinds of event to show: {', '.join(HEADERS)}. The default is all.",
+    shell_complete=complete_from(list(HEADERS)),
+)
+@click.option(
+    "--connect",
+    "publisher",
+    metavar="MACHINE",
+    help="Read the event port of this machine instead of the local one.",
+)
+@port_option
+@server_key_option
+@key_option
+@click.option(
+    "--json",
+    "as_json",
+    is_flag=True,
+    help="Print one JSON object per line, with header, body, time and details.",
+)
+@click.option(
+    "--cursor-file",
+    type=PATH,
+    metavar="FILE",
+    help="Save the position in this file, and continue from it at the next start. "
+    "A saved position replaces the time of --since.",
+)
+@click.option("--count", type=click.IntRange(min=1), metavar="N", help="Exit after N events.")
+@seconds_option
+@since_option
+@click.option("--follow", is_flag=True, help="With --since, continue with live events.")
+@application_option
+@process_option
+@address_option
+@conf_option
 def events(
-    headers: Annotated[
-        list[str] | None,
-        typer.Argument(
-            metavar="HEADER",
-            show_default=False,
-            autocompletion=lambda: list(HEADERS),
-            help=f"The kinds of event to show: {', '.join(HEADERS)}. The default is all.",
-        ),
-    ] = None,
-    publisher: Annotated[
-        str | None,
-        typer.Option(
-            "--connect",
-            metavar="MACHINE",
-            help="Read the event port of this machine instead of the local one.",
-        ),
-    ] = None,
-    port: PortOption = None,
-    server_key: ServerKeyOption = None,
-    key: KeyOption = None,
-    as_json: Annotated[
-        bool,
-        typer.Option(
-            "--json", help="Print one JSON object per line, with header, body, time and details."
-        ),
-    ] = False,
-    cursor_file: Annotated[
-        str | None,
-        typer.Option(
-            metavar="FILE",
-            help="Save the position in this file, and continue from it at the next start. "
-            "A saved position replaces the time of --since.",
-        ),
-    ] = None,
-    count: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Exit after N events.")
-    ] = None,
-    seconds: SecondsOption = None,
-    since: SinceOption = None,
-    follow: Annotated[
-        bool, typer.Option("--follow", help="With --since, continue with live events.")
-    ] = False,
-    application: ApplicationOption = None,
-    process: ProcessOption = None,
-    address: AddressOption = None,
-    conf: ConfOption = None,
+    headers: Sequence[str] = (),
+    publisher: str | None = None,
+    port: int | None = None,
+    server_key: str | None = None,
+    key: str | None = None,
+    as_json: bool = False,
+    cursor_file: str | None = None,
+    count: int | None = None,
+    seconds: float | None = None,
+    since: str | None = None,
+    follow: bool = False,
+    application: Sequence[str] = (),
+    process: Sequence[str] = (),
+    address: Sequence[str] = (),
+    conf: str | None = None,
 ) -> int:
     """Print state changes as they happen.
 
@@ -113,7 +119,7 @@ def events(
     closed. If the command cannot connect to the event port, it prints the reason and exits with
     status 1.
     """
-    chosen = _parse_headers(headers or [])
+    chosen = _parse_headers(headers)
     host = publisher or EVENT_HOST
 
     # Only the configured event port is known to belong to the supervisord of the configuration.
@@ -136,9 +142,9 @@ def events(
         headers=chosen if since is None else _headers_for_since(chosen, follow=follow),
         since=start,
         cursor_file=saved,
-        application=application,
-        process=process,
-        address=address,
+        application=list(application) or None,
+        process=list(process) or None,
+        address=list(address) or None,
         follow=follow or since is None,
         count=count,
         seconds=seconds,
@@ -155,7 +161,7 @@ def events(
     wants_only_events = follow or count or headers
     if wants_only_events or not is_configured_port:
         return show_events(query, _past_line_printer())
-    about = [*(application or ()), *(process or ()), *(address or ())]
+    about = [*application, *process, *address]
     return _show_past_with_history(query, conf, about)
 
 
@@ -169,7 +175,7 @@ def _with_namespecs(names: Sequence[str], conf: str | None) -> list[str]:
 def _parse_headers(headers: Sequence[str]) -> tuple[str, ...]:
     unknown = [header for header in headers if header not in HEADERS]
     if unknown:
-        raise typer.BadParameter(
+        raise click.BadParameter(
             f"{unknown[0]!r} is not a kind of event. Choose from {', '.join(HEADERS)}"
         )
     return tuple(headers or HEADERS)
@@ -177,7 +183,7 @@ def _parse_headers(headers: Sequence[str]) -> tuple[str, ...]:
 
 def _open_cursor_file(path: str, headers: tuple[str, ...]) -> CursorFile:
     if PROCESS_EVENT_HEADER not in headers:
-        raise typer.BadParameter(
+        raise click.BadParameter(
             f"--cursor-file resumes only '{PROCESS_EVENT_HEADER}' messages. Hint: add "
             f"'{PROCESS_EVENT_HEADER}' to the kinds of event to show"
         )
@@ -221,7 +227,7 @@ def _show_past_with_history(query: EventQuery, conf: str | None, about: Sequence
 
 def _headers_for_since(headers: tuple[str, ...], *, follow: bool) -> tuple[str, ...]:
     if PROCESS_EVENT_HEADER not in headers:
-        raise typer.BadParameter(
+        raise click.BadParameter(
             f"--since shows only '{PROCESS_EVENT_HEADER}' messages. Hint: add "
             f"'{PROCESS_EVENT_HEADER}' to the kinds of event to show"
         )

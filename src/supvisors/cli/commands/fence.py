@@ -5,13 +5,16 @@ from __future__ import annotations
 from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import AddressArgument, JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import address_argument, json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 
 
 @top_level("Manage hosts", 40, several=True)
-def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def fence(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Disconnect a host from the cluster until it is unfenced.
 
     The other hosts stop exchanging messages with the host and show it as ISOLATED. This lasts until
@@ -28,7 +31,10 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
 
 
 @top_level("Manage hosts", 50, several=True)
-def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def unfence(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Allow a fenced host to rejoin the cluster.
 
     Run this command on any host except the fenced one. If the two sides of a network partition have
@@ -41,7 +47,10 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
 
 
 @top_level("Manage hosts", 60, several=True)
-def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def absent(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Mark a host as switched off on purpose.
 
     The other hosts stop waiting for the host, and leave it out when they calculate the quorum (the

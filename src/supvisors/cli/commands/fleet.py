@@ -6,39 +6,39 @@ The exit status is 1 if a host does not respond.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
-from typing import Annotated, Final, TypeVar
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, TypeVar
 
-import typer
+import click
 
 from supvisors.api.results import CheckBody, VersionsBody
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
 
-OnlyArgument = Annotated[
-    list[str] | None,
-    typer.Argument(
-        metavar="[HOST]...", show_default=False, help="The hosts to include. The default is all."
-    ),
-]
-WithoutOption = Annotated[
-    list[str] | None,
-    typer.Option("--without", metavar="HOST", help="Skip the named host. Can be repeated."),
-]
+only_argument = click.argument(
+    "only", nargs=-1, metavar="HOST", help="The hosts to include. The default is all."
+)
+without_option = click.option(
+    "--without", multiple=True, metavar="HOST", help="Skip the named host. Can be repeated."
+)
 _T = TypeVar("_T")
 _TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")
 
 
+@only_argument
+@without_option
+@json_option
+@conf_option
 def versions(
-    only: OnlyArgument = None,
-    without: WithoutOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    only: Sequence[str] = (),
+    without: Sequence[str] = (),
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> int:
     """Show the installed and the running versions on each host.
 
@@ -48,16 +48,20 @@ def versions(
     not enough.
     """
     responses = all_hosts.call_all_hosts(
-        server.connect(conf), AgentClient.get_versions, only or (), without or ()
+        server.connect(conf), AgentClient.get_versions, only, without
     )
     return _show(responses, as_json, _print_versions)
 
 
+@only_argument
+@without_option
+@json_option
+@conf_option
 def check(
-    only: OnlyArgument = None,
-    without: WithoutOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    only: Sequence[str] = (),
+    without: Sequence[str] = (),
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> int:
     """Run 'supvisors check' on each host.
 
@@ -65,9 +69,7 @@ def check(
     is 0 if all hosts respond and none reports an error.
     """
     agent = server.connect(conf)
-    responses = all_hosts.call_all_hosts(
-        agent, AgentClient.check_configuration, only or (), without or ()
-    )
+    responses = all_hosts.call_all_hosts(agent, AgentClient.check_configuration, only, without)
     status = _show(responses, as_json, _print_checks)
     return status if all(result["ok"] for result in responses.results.values()) else FAILURE
 

@@ -5,25 +5,24 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
-from typing import Annotated
 
-import typer
+import click
 
 from supvisors.api.results import HistoryEntryBody, IncidentBody
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
-    FilterArgument,
-    JsonOption,
     as_namespec,
     check_names,
     expand,
+    filter_argument,
     is_mentioned,
+    json_option,
 )
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError
@@ -31,20 +30,21 @@ from supvisors.text.plain_text import json_text, printable
 
 
 @top_level("Troubleshoot", 30)
+@filter_argument
+@click.option(
+    "--since",
+    metavar="TIME",
+    help="How far to go back: a duration (90s, 30m, 8h, 7d) or a date (2026-01-31T12:00).",
+)
+@click.option("--verbose", "-v", is_flag=True, help="List every entry instead of the incidents.")
+@json_option
+@conf_option
 def history(
-    names: FilterArgument = None,
-    since: Annotated[
-        str,
-        typer.Option(
-            metavar="TIME",
-            help="How far to go back: a duration (90s, 30m, 8h, 7d) or a date (2026-01-31T12:00).",
-        ),
-    ] = "8h",
-    verbose: Annotated[
-        bool, typer.Option("--verbose", "-v", help="List every entry instead of the incidents.")
-    ] = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    names: Sequence[str] = (),
+    since: str = "8h",
+    verbose: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Show past host failures, crashes, updates and commands.
 
@@ -68,8 +68,8 @@ def history(
             agent.get_history(0)
             print_notice(f"listing every entry, because the incidents are unavailable: {error}")
 
-    expanded = expand(agent, names or ())
-    wanted = [*(names or ()), *expanded]
+    expanded = expand(agent, names)
+    wanted = [*names, *expanded]
     entries = []
     if incidents is None:
         entries = _mentioning(wanted, agent.get_history(seconds))

@@ -6,22 +6,28 @@ To prevent accidents, restarting or shutting down the cluster requires a confirm
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated
 
-import typer
+import click
 
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands import backup, directors, fleet, roster, update
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
-from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
+from supvisors.cli.remote.names import address_argument, json_option, no_wait_option
 from supvisors.cli.remote.planned_move import confirm_move, print_new_hosts
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
-from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.cli.show.question import ask_user, yes_option
 from supvisors.client.supervisord import AgentClient
 
-cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+
+@top_level("Manage hosts", 10)
+@command_group
+def cluster() -> None:
+    """Add, remove, update, check, restart or shut down hosts."""
+
+
 for _subcommand in (
     roster.add,
     roster.remove,
@@ -37,16 +43,21 @@ for _subcommand in (
     backup.backup,
     backup.restore,
 ):
-    cluster.command()(_subcommand)
+    cluster.subcommand()(_subcommand)
 
 
 @top_level("Manage hosts", 20, several=True)
+@address_argument
+@no_wait_option
+@yes_option
+@json_option
+@conf_option
 def drain(
-    address: AddressArgument,
-    no_wait: NoWaitOption = False,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    address: str,
+    no_wait: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Move programs off a host, for example before maintenance.
 
@@ -80,30 +91,22 @@ def drain(
 
 
 @top_level("Manage hosts", 30, several=True)
-def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def undrain(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Allow programs to start on a drained host again."""
     with waiting_for("the cluster to store the change"):
         server.connect(conf).undrain(address)
     print_result("undrain", True, f"{address} is no longer drained", as_json)
 
 
-@top_level("Manage hosts", 10)
-@cluster.callback()
-def _cluster(ctx: typer.Context) -> None:
-    """Add, remove, update, check, restart or shut down hosts."""
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
-
-
-@cluster.command("accept")
-def accept(
-    address: AddressArgument,
-    group: Annotated[
-        str, typer.Argument(metavar="[GROUP]", help="Accept only this group.", show_default=False)
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
-) -> None:
+@cluster.subcommand("accept")
+@address_argument
+@click.argument("group", metavar="GROUP", help="Accept only this group.")
+@json_option
+@conf_option
+def accept(address: str, group: str = "", as_json: bool = False, conf: str | None = None) -> None:
     """Accept the definitions of a host that has missed an update.
 
     Use this if the host is meant to differ from the others. The warning ends, and the host is an
@@ -116,20 +119,29 @@ def accept(
     print_result("accept_outdated", True, f"{address} is no longer outdated{scope}", as_json)
 
 
-@cluster.command("restart")
-def restart(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@cluster.subcommand("restart")
+@yes_option
+@json_option
+@conf_option
+def restart(yes: bool = False, as_json: bool = False, conf: str | None = None) -> None:
     """Stop all programs in order, then restart supervisord on every host."""
     _restart_or_shut_down(AgentClient.restart, "restarted", yes, as_json, conf)
 
 
-@cluster.command("shutdown")
-def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@cluster.subcommand("shutdown")
+@yes_option
+@json_option
+@conf_option
+def shutdown(yes: bool = False, as_json: bool = False, conf: str | None = None) -> None:
     """Stop all programs in order, then shut down supervisord on every host."""
     _restart_or_shut_down(AgentClient.shutdown, "shut down", yes, as_json, conf)
 
 
-@cluster.command("recover")
-def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@cluster.subcommand("recover")
+@yes_option
+@json_option
+@conf_option
+def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -> None:
     """Restore service after a majority of the voters is switched off or lost.
 
     The directors that this host can reach become the only voters, and continue with the newest

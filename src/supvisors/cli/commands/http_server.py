@@ -9,41 +9,47 @@ import html
 import os
 import webbrowser
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Final
 from urllib.parse import urlsplit
 
-import typer
+import click
 
 from supvisors.api.roles import Role
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.config.addresslist import is_loopback
 from supvisors.daemon.atomic_file import make_directory, write_file
 from supvisors.text.plain_text import json_text
 
-hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+
+@top_level("Integrate with other tools", 10)
+@command_group
+def hooks() -> None:
+    """List or test the notification hooks of this host."""
 
 
 @top_level("Monitor", 30)
+@click.option(
+    "--role",
+    type=click.Choice(Role, case_sensitive=False),
+    help="What the browser session may do: watch shows states, view also shows logs, "
+    "operate also starts and stops programs, and admin allows everything.",
+)
+@click.option("--no-browser", is_flag=True, help="Print the link without opening a browser.")
+@json_option
+@conf_option
 def ui(
-    role: Annotated[
-        Role,
-        typer.Option(
-            help="What the browser session may do: watch shows states, view also shows logs, "
-            "operate also starts and stops programs, and admin allows everything."
-        ),
-    ] = Role.OPERATE,
-    no_browser: Annotated[
-        bool, typer.Option("--no-browser", help="Print the link without opening a browser.")
-    ] = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    role: Role = Role.OPERATE,
+    no_browser: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Open the web UI in a browser and sign in.
 
@@ -81,16 +87,10 @@ def open_link(link: str) -> bool:
     return is_open
 
 
-@top_level("Integrate with other tools", 10)
-@hooks.callback()
-def _hooks(ctx: typer.Context) -> None:
-    """List or test the notification hooks of this host."""
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
-
-
-@hooks.command("list")
-def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@hooks.subcommand("list")
+@json_option
+@conf_option
+def list_hooks(as_json: bool = False, conf: str | None = None) -> None:
     """List the hooks with their delivery counts and their last error."""
     found = server.connect(conf).get_hooks()
     keys: Final = ("target", "waiting", "sent", "failed", "dropped", "problem")
@@ -107,12 +107,11 @@ def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
             )
 
 
-@hooks.command("test")
-def try_hook(
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the notification hook.")],
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
-) -> None:
+@hooks.subcommand("test")
+@click.argument("name", metavar="NAME", help="The name of the notification hook.")
+@json_option
+@conf_option
+def try_hook(name: str, as_json: bool = False, conf: str | None = None) -> None:
     """Send a test message through a hook, and report whether it was delivered."""
     server.connect(conf).test_hook(name)
     print_result("test_hook", True, f"the hook {name} delivered a test message", as_json)

@@ -8,21 +8,21 @@ import signal
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, redirect_stdout
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.setup_options import (
-    ExampleOption,
-    NameOption,
-    ReloadOption,
-    WebOption,
+    example_option,
+    name_option,
     parse_host_port,
+    reload_option,
+    web_option,
 )
 from supvisors.cli.remote import activate
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption, Web
+from supvisors.cli.remote.names import json_option
+from supvisors.cli.setup.conf_option import Web, conf_option
 from supvisors.cli.setup.file_change import FileChange, content_of
 from supvisors.cli.setup.host_setup import HostSetup
 from supvisors.cli.setup.key_target import KeyTarget
@@ -30,7 +30,7 @@ from supvisors.cli.setup.marked_block import INIT, JOIN
 from supvisors.cli.setup.section import examine_rules
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
-from supvisors.cli.show.question import YesOption
+from supvisors.cli.show.question import yes_option
 from supvisors.client.errors import CommandError
 from supvisors.client.shell_command import shell_command
 from supvisors.config import AddressEntry, Settings, leaves_loopback, locate_in_files
@@ -44,26 +44,31 @@ _NAMES_SHOWN_MAX: Final = 5
 
 
 @top_level("Set up", 20)
+@example_option
+@reload_option
+@web_option
+@name_option
+@click.option(
+    "--at",
+    "host_port",
+    metavar="HOST[:PORT]",
+    help="The network address at which other hosts reach this one. The default is the IP "
+    "address of the interface with the default route, and port 65001.",
+)
+@click.option("--dry-run", is_flag=True, help="Show the changes in full, but do not make them.")
+@yes_option
+@json_option
+@conf_option
 def init(
-    example: ExampleOption = False,
-    reload: ReloadOption = False,
-    web: WebOption = None,
-    name: NameOption = None,
-    host_port: Annotated[
-        str | None,
-        typer.Option(
-            "--at",
-            metavar="HOST[:PORT]",
-            help="The network address at which other hosts reach this one. The default is the IP "
-            "address of the interface with the default route, and port 65001.",
-        ),
-    ] = None,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Show the changes in full, but do not make them.")
-    ] = False,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    example: bool = False,
+    reload: bool = False,
+    web: Web | None = None,
+    name: str | None = None,
+    host_port: str | None = None,
+    dry_run: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Set up Supvisors on the first host of a cluster.
 
@@ -301,7 +306,7 @@ def _confirm() -> None:
     if not sys.stdin.isatty():
         problem = "cannot ask for confirmation without a terminal, so nothing was changed"
         raise CommandError(problem, "add --yes to make these changes")
-    if not typer.confirm("Make these changes?"):
+    if not click.confirm("Make these changes?"):
         raise CommandError("nothing was changed")
 
 

@@ -7,9 +7,7 @@ never printed or imported. If the file has an error, nothing is changed.
 
 from __future__ import annotations
 
-from typing import Annotated
-
-import typer
+import click
 
 from supvisors.cli.commands.collected_keys import (
     UNBOUND_WARNING,
@@ -19,7 +17,8 @@ from supvisors.cli.commands.collected_keys import (
     read_key_file,
 )
 from supvisors.cli.errors import print_notice
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.parsing import PATH
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore, read_key
@@ -31,12 +30,11 @@ HostKeys = tuple[str, ...]
 _COLLECT_HINT = collect_hint("supvisors keys export")
 
 
-def export(
-    conf: ConfOption = None,
-    include_others: Annotated[
-        bool, typer.Option("--all", help="Also print the stored keys of the other hosts.")
-    ] = False,
-) -> None:
+@conf_option
+@click.option(
+    "--all", "include_others", is_flag=True, help="Also print the stored keys of the other hosts."
+)
+def export(conf: str | None = None, include_others: bool = False) -> None:
     """Print this host's name and public key in the format of 'keys import'."""
     target = key_target_of(conf)
     with target.open() as store:
@@ -49,19 +47,15 @@ def export(
         print(name, *keys)
 
 
-def import_keys(
-    file: Annotated[
-        str,
-        typer.Argument(
-            metavar="FILE",
-            help="Collected output of 'supvisors keys export', or - for standard input.",
-        ),
-    ],
-    conf: ConfOption = None,
-    replace: Annotated[
-        bool, typer.Option("--replace", help="Accept a new key for a host that already has one.")
-    ] = False,
-) -> None:
+@click.argument(
+    "file",
+    type=PATH,
+    metavar="FILE",
+    help="Collected output of 'supvisors keys export', or - for standard input.",
+)
+@conf_option
+@click.option("--replace", is_flag=True, help="Accept a new key for a host that already has one.")
+def import_keys(file: str, conf: str | None = None, replace: bool = False) -> None:
     """Import the public keys of other hosts. Every host can import the same file.
 
     Collect the file so that each line records which host printed it. A host can then only supply

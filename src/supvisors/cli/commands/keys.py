@@ -8,37 +8,25 @@ from __future__ import annotations
 
 import json
 import sys
-from typing import Annotated
 
-import typer
+import click
 
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.client_keys import client
 from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.errors import print_notice
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.key_target import key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
 
-keys = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
-keys.add_typer(client, name="client")
-keys.command("export")(export)
-keys.command("import")(import_keys)
-keys.command("nats")(nats)
-keys.command("rotate")(rotate)
-
-AddressArgument = Annotated[
-    str, typer.Argument(metavar="HOST", help="Name of the host, as in address_list.")
-]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
-
 
 @top_level("Manage access", 10)
-@keys.callback()
-def _keys(ctx: typer.Context) -> None:
+@command_group
+def keys() -> None:
     """Manage the keys that authenticate hosts and event clients.
 
     Agents authenticate each other with keys, unless they all run on loopback addresses. Each host
@@ -59,12 +47,23 @@ def _keys(ctx: typer.Context) -> None:
     Event clients on other hosts have their own keys: see 'supvisors keys client'. For a cluster in
     NATS mode, see 'supvisors keys nats'.
     """
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
 
 
-@keys.command("init")
-def init(conf: ConfOption = None) -> None:
+keys.add_command(client)
+keys.subcommand("export")(export)
+keys.subcommand("import")(import_keys)
+keys.subcommand("nats")(nats)
+keys.subcommand("rotate")(rotate)
+
+address_argument = click.argument(
+    "address", metavar="HOST", help="Name of the host, as in address_list."
+)
+json_option = click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+
+
+@keys.subcommand("init")
+@conf_option
+def init(conf: str | None = None) -> None:
     """Create the key of this host. An existing key is never overwritten."""
     target = key_target_of(conf)
     with target.open(create=True) as store:
@@ -77,8 +76,10 @@ def init(conf: ConfOption = None) -> None:
     )
 
 
-@keys.command("show")
-def show(conf: ConfOption = None, as_json: JsonOption = False) -> None:
+@keys.subcommand("show")
+@conf_option
+@json_option
+def show(conf: str | None = None, as_json: bool = False) -> None:
     """Print the public key of this host."""
     target = key_target_of(conf)
     with target.open() as store:
@@ -86,24 +87,16 @@ def show(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     print(json.dumps({"address": target.settings.local.name, "key": public}) if as_json else public)
 
 
-@keys.command("add")
-def add(
-    address: AddressArgument,
-    key: Annotated[
-        str,
-        typer.Argument(
-            metavar="KEY",
-            help=(
-                "The output of 'supvisors keys show' on that host, or - to read it from "
-                "standard input."
-            ),
-        ),
-    ],
-    conf: ConfOption = None,
-    replace: Annotated[
-        bool, typer.Option("--replace", help="Replace the key if the host already has one.")
-    ] = False,
-) -> None:
+@keys.subcommand("add")
+@address_argument
+@click.argument(
+    "key",
+    metavar="KEY",
+    help="The output of 'supvisors keys show' on that host, or - to read it from standard input.",
+)
+@conf_option
+@click.option("--replace", is_flag=True, help="Replace the key if the host already has one.")
+def add(address: str, key: str, conf: str | None = None, replace: bool = False) -> None:
     """Add the public key of another host, allowing it to connect.
 
     Put the key in single quotes, because it contains characters that are special to the shell.
@@ -122,16 +115,20 @@ def add(
         )
 
 
-@keys.command("remove")
-def remove(address: AddressArgument, conf: ConfOption = None) -> None:
+@keys.subcommand("remove")
+@address_argument
+@conf_option
+def remove(address: str, conf: str | None = None) -> None:
     """Remove the key of a host. The key is rejected immediately."""
     target = key_target_of(conf)
     with target.open() as store:
         store.remove(address)
 
 
-@keys.command("list")
-def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
+@keys.subcommand("list")
+@conf_option
+@json_option
+def list_keys(conf: str | None = None, as_json: bool = False) -> None:
     """Show the key of each host, and pending keys from an unfinished rotation."""
     target = key_target_of(conf)
     local = target.settings.local.name

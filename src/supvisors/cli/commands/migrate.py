@@ -7,15 +7,16 @@ import os
 import sys
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS
-from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.parsing import PATH
+from supvisors.cli.remote.names import json_option
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.config_checks import Severity, examine
 from supvisors.cli.setup.places import value_of
 from supvisors.cli.setup.section import configured_settings
@@ -47,26 +48,22 @@ DIFFERENCES: Final = (
 
 
 @top_level("Set up", 50)
+@click.argument("file", type=PATH, metavar="CONF", help="The supervisord.conf to convert.")
+@click.option("--rules", type=PATH, metavar="FILE", help="Convert this rules file instead.")
+@click.option(
+    "--lowest-first",
+    "is_lowest_first",
+    is_flag=True,
+    help="The rules are for release 0.8 or older: reverse their stop sequences.",
+)
+@conf_option
+@json_option
 def migrate(
-    file: Annotated[
-        str | None,
-        typer.Argument(metavar="CONF", show_default=False, help="The supervisord.conf to convert."),
-    ] = None,
-    rules: Annotated[
-        str | None,
-        typer.Option(
-            "--rules", metavar="FILE", show_default=False, help="Convert this rules file instead."
-        ),
-    ] = None,
-    is_lowest_first: Annotated[
-        bool,
-        typer.Option(
-            "--lowest-first",
-            help="The rules are for release 0.8 or older: reverse their stop sequences.",
-        ),
-    ] = False,
-    conf: ConfOption = None,
-    as_json: JsonOption = False,
+    file: str | None = None,
+    rules: str | None = None,
+    is_lowest_first: bool = False,
+    conf: str | None = None,
+    as_json: bool = False,
 ) -> int:
     """Convert a configuration of classic Supvisors.
 
@@ -82,11 +79,11 @@ def migrate(
     with host names, and to mark the other unknown identifiers as labels.
     """
     if file is not None and conf is not None:
-        raise typer.BadParameter("give the file either as CONF or with -c CONF, not both")
+        raise click.BadParameter("give the file either as CONF or with -c CONF, not both")
     if rules is not None:
         return _migrate_rules(rules, file or conf, is_lowest_first=is_lowest_first, as_json=as_json)
     if is_lowest_first:
-        raise typer.BadParameter("--lowest-first applies only to --rules FILE")
+        raise click.BadParameter("--lowest-first applies only to --rules FILE")
     return _migrate_conf(conf_file.find(file if file is not None else conf), as_json=as_json)
 
 

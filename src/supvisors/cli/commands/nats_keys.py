@@ -9,9 +9,9 @@ import os
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
 from supvisors.bus.nats.server_conf import Role, RoleUser, account
@@ -23,7 +23,8 @@ from supvisors.cli.commands.collected_keys import (
     read_key_file,
 )
 from supvisors.cli.errors import print_notice
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.parsing import PATH
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.key_target import load_settings
 from supvisors.cli.setup.owner import Owner, acting_as, owner_of
 from supvisors.client.errors import CommandError
@@ -43,51 +44,51 @@ _ADD_ROLES_HINT: Final = (
 _KEY_LIKE: Final = re.compile(r"[A-Z0-9]{40,}")
 
 
+@click.argument(
+    "file",
+    type=PATH,
+    metavar="FILE",
+    help="File with a line NAME KEY for each host. Defaults to standard input.",
+)
+@conf_option
+@click.option(
+    "--init",
+    is_flag=True,
+    help="Create this host's credential if it is missing, and print its NAME KEY line.",
+)
+@click.option(
+    "--operator",
+    type=PATH,
+    metavar="SEED_FILE",
+    help="Create a user that can manage the cluster's streams, and print its line.",
+)
+@click.option(
+    "--reader",
+    type=PATH,
+    metavar="SEED_FILE",
+    help="Create a user that can only read the process events, and print its line.",
+)
+@click.option(
+    "--system",
+    type=PATH,
+    metavar="SEED_FILE",
+    help="Create a user that can monitor and replace NATS servers, and print its line.",
+)
+@click.option(
+    "--director",
+    multiple=True,
+    metavar="HOST",
+    help="Also give this host the permissions of a director, so that you can promote it. "
+    "Can be repeated.",
+)
 def nats(
-    file: Annotated[
-        str | None,
-        typer.Argument(
-            metavar="[FILE]",
-            help="File with a line NAME KEY for each host. Defaults to standard input.",
-        ),
-    ] = None,
-    conf: ConfOption = None,
-    init: Annotated[
-        bool,
-        typer.Option(
-            "--init",
-            help="Create this host's credential if it is missing, and print its NAME KEY line.",
-        ),
-    ] = False,
-    operator: Annotated[
-        str | None,
-        typer.Option(
-            metavar="SEED_FILE",
-            help="Create a user that can manage the cluster's streams, and print its line.",
-        ),
-    ] = None,
-    reader: Annotated[
-        str | None,
-        typer.Option(
-            metavar="SEED_FILE",
-            help="Create a user that can only read the process events, and print its line.",
-        ),
-    ] = None,
-    system: Annotated[
-        str | None,
-        typer.Option(
-            metavar="SEED_FILE",
-            help="Create a user that can monitor and replace NATS servers, and print its line.",
-        ),
-    ] = None,
-    director: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="HOST",
-            help="Also give this host the permissions of a director, so that you can promote it. "
-            "Can be repeated.",
-        ),
-    ] = None,
+    file: str | None = None,
+    conf: str | None = None,
+    init: bool = False,
+    operator: str | None = None,
+    reader: str | None = None,
+    system: str | None = None,
+    director: Sequence[str] = (),
 ) -> None:
     """Generate the user accounts for the NATS server configuration.
 
@@ -116,12 +117,12 @@ def nats(
     Each SEED_FILE holds the secret of one user. An existing file is kept.
     """
     if init and file is not None:
-        raise typer.BadParameter("--init cannot be combined with FILE")
+        raise click.BadParameter("--init cannot be combined with FILE")
 
     options = {Role.OPERATOR: operator, Role.READER: reader, Role.SYSTEM: system}
     if seed_files := {role: path for role, path in options.items() if path is not None}:
         if init or file is not None:
-            raise typer.BadParameter(
+            raise click.BadParameter(
                 "--operator, --reader and --system cannot be combined with --init or FILE"
             )
         print("\n".join(_role_line(role, path) for role, path in seed_files.items()))
@@ -135,7 +136,7 @@ def nats(
     if init:
         print(settings.local.name, _own_key(path, settings))
     else:
-        _print_account(settings, file or "-", future_directors=director or ())
+        _print_account(settings, file or "-", future_directors=director)
 
 
 def _print_account(settings: Settings, file: str, future_directors: Sequence[str]) -> None:

@@ -2,40 +2,37 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from collections.abc import Sequence
 
-import typer
+import click
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
 from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption, complete_address, complete_name
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import complete_address, complete_name, json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 
-ApplicationsArgument = Annotated[
-    list[str] | None,
-    typer.Argument(
-        metavar="[APPLICATION]...",
-        help="The default is all applications.",
-        show_default=False,
-        autocompletion=complete_name,
-    ),
-]
+applications_argument = click.argument(
+    "applications",
+    nargs=-1,
+    metavar="APPLICATION",
+    help="The default is all applications.",
+    shell_complete=complete_name,
+)
 
 
 @top_level("Manage hosts", 32)
+@applications_argument
+@click.option("--reason", metavar="TEXT", help="Show this text in the status.")
+@json_option
+@conf_option
 def pause(
-    applications: ApplicationsArgument = None,
-    reason: Annotated[
-        str,
-        typer.Option(
-            "--reason", metavar="TEXT", help="Show this text in the status.", show_default=False
-        ),
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    applications: Sequence[str] = (),
+    reason: str = "",
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Keep applications where they are during maintenance.
 
@@ -56,20 +53,20 @@ def pause(
 
 
 @top_level("Manage hosts", 34)
+@applications_argument
+@click.option(
+    "--confirm-off",
+    metavar="HOST",
+    help="Confirm that this host is switched off, so that its programs may fail over.",
+    shell_complete=complete_address,
+)
+@json_option
+@conf_option
 def resume(
-    applications: ApplicationsArgument = None,
-    confirm_off: Annotated[
-        str,
-        typer.Option(
-            "--confirm-off",
-            metavar="HOST",
-            help="Confirm that this host is switched off, so that its programs may fail over.",
-            show_default=False,
-            autocompletion=complete_address,
-        ),
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    applications: Sequence[str] = (),
+    confirm_off: str = "",
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """End a pause, so that applications fail over again.
 
@@ -88,14 +85,14 @@ def resume(
     print_result("resume", True, f"{text} paused now", as_json)
 
 
-def _joined(applications: list[str] | None) -> str:
+def _joined(applications: Sequence[str]) -> str:
     # An unset variable in a script must not extend the command to all applications.
-    if not all(name.strip() for name in applications or ()):
-        raise typer.BadParameter("the name of an application is empty")
-    return " ".join(applications or ())
+    if not all(name.strip() for name in applications):
+        raise click.BadParameter("the name of an application is empty")
+    return " ".join(applications)
 
 
-def _subject(applications: list[str] | None) -> str:
+def _subject(applications: Sequence[str]) -> str:
     if not applications:
         return "all applications are"
     return f"{', '.join(applications)} {'is' if len(applications) == 1 else 'are'}"

@@ -5,13 +5,16 @@ from __future__ import annotations
 from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import as_namespec, json_option, name_argument
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 
 
 @top_level("Control programs", 60, several=True)
-def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@name_argument
+@json_option
+@conf_option
+def enable(name: str, as_json: bool = False, conf: str | None = None) -> None:
     """Allow a disabled program to start again.
 
     This undoes 'supvisors disable', but not 'supvisors stop'. If the program should be running, it
@@ -23,7 +26,10 @@ def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = N
 
 
 @top_level("Control programs", 50, several=True)
-def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@name_argument
+@json_option
+@conf_option
+def disable(name: str, as_json: bool = False, conf: str | None = None) -> None:
     """Prevent a program from being started.
 
     This applies to all hosts and lasts until you run 'supvisors enable', even after a restart. A

@@ -12,22 +12,23 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Annotated, Final, TextIO
+from typing import Final, TextIO
 
-import typer
+import click
 
 from supvisors.cli.errors import print_notice
+from supvisors.cli.parsing import PATH
 from supvisors.cli.recording.format import Recorder, RecordingEntry
 from supvisors.cli.remote.reachability import EventPortProbe
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.event_port import (
-    HostOption,
-    KeyOption,
-    PortOption,
-    SecondsOption,
-    ServerKeyOption,
     configured_event_port,
     curve_keys_of,
+    host_option,
+    key_option,
+    port_option,
+    seconds_option,
+    server_key_option,
 )
 from supvisors.cli.show.event_stream import print_freshness
 from supvisors.cli.show.streaming import open_stream, streaming
@@ -38,19 +39,25 @@ from supvisors.config import EVENT_HOST
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
 
+@click.argument("file", type=PATH, metavar="FILE", help="The file to create. It must not exist.")
+@host_option
+@port_option
+@server_key_option
+@key_option
+@click.option(
+    "--count", type=click.IntRange(min=1), metavar="N", help="Exit after N events of any kind."
+)
+@seconds_option
+@conf_option
 def record(
-    file: Annotated[
-        str, typer.Argument(metavar="FILE", help="The file to create. It must not exist.")
-    ],
-    host: HostOption = EVENT_HOST,
-    port: PortOption = None,
-    server_key: ServerKeyOption = None,
-    key: KeyOption = None,
-    count: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Exit after N events of any kind.")
-    ] = None,
-    seconds: SecondsOption = None,
-    conf: ConfOption = None,
+    file: str,
+    host: str = EVENT_HOST,
+    port: int | None = None,
+    server_key: str | None = None,
+    key: str | None = None,
+    count: int | None = None,
+    seconds: float | None = None,
+    conf: str | None = None,
 ) -> int:
     """Record the published events in a file.
 

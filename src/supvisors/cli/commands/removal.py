@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from datetime import timedelta
 
-import typer
+import click
 
 from supvisors.api.results import RemovalBody
 from supvisors.cli.errors import print_error, suppress_broken_pipe
@@ -83,7 +83,7 @@ def _needs_confirmation(*, are_named: bool, is_risky: bool) -> bool:
 def _seconds(text: str | None) -> float:
     duration = as_duration(text) if text is not None else timedelta()
     if duration is None:
-        raise typer.BadParameter(f"{text!r} is not a valid duration. Use 90s, 30m, 2h or 7d")
+        raise click.BadParameter(f"{text!r} is not a valid duration. Use 90s, 30m, 2h or 7d")
     return duration.total_seconds()
 
 

@@ -5,11 +5,12 @@ The whole file is read and validated before the port is opened.
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.cli.errors import print_notice
+from supvisors.cli.parsing import PATH
 from supvisors.cli.recording.format import InvalidRecordingError, read
 from supvisors.cli.recording.player import FaultRates, play
 from supvisors.cli.setup.event_port import default_port
@@ -22,43 +23,58 @@ from supvisors.publisher import EventPortInUseError
 STAY_S: Final = 3.0
 
 
+@click.argument("file", type=PATH, metavar="FILE", help="A file from 'supvisors debug record'.")
+@click.option(
+    "--port",
+    type=click.IntRange(min=1, max=65535),
+    metavar="PORT",
+    help="The port to publish on. The default is 65002.",
+)
+@click.option(
+    "--speed",
+    type=click.FloatRange(min=0.001),
+    metavar="X",
+    help="Replay X times faster than recorded.",
+)
+@click.option(
+    "--drop",
+    type=click.FloatRange(min=0, max=1),
+    metavar="P",
+    help="Drop each message with probability P.",
+)
+@click.option(
+    "--duplicate",
+    type=click.FloatRange(min=0, max=1),
+    metavar="P",
+    help="Send each message twice with probability P.",
+)
+@click.option(
+    "--reorder",
+    type=click.FloatRange(min=0, max=1),
+    metavar="P",
+    help="Swap each message with the next with probability P.",
+)
+@click.option(
+    "--seed",
+    type=int,
+    metavar="N",
+    help="Random seed, to drop, repeat and swap the same messages in every run.",
+)
+@click.option(
+    "--stay",
+    type=click.FloatRange(min=0),
+    metavar="S",
+    help="Keep serving for S seconds after the last event.",
+)
 def replay(
-    file: Annotated[
-        str, typer.Argument(metavar="FILE", help="A file from 'supvisors debug record'.")
-    ],
-    port: Annotated[
-        int | None,
-        typer.Option(
-            metavar="PORT", min=1, max=65535, help="The port to publish on. The default is 65002."
-        ),
-    ] = None,
-    speed: Annotated[
-        float, typer.Option(metavar="X", min=0.001, help="Replay X times faster than recorded.")
-    ] = 1.0,
-    drop: Annotated[
-        float, typer.Option(metavar="P", min=0, max=1, help="Drop each message with probability P.")
-    ] = 0.0,
-    duplicate: Annotated[
-        float,
-        typer.Option(metavar="P", min=0, max=1, help="Send each message twice with probability P."),
-    ] = 0.0,
-    reorder: Annotated[
-        float,
-        typer.Option(
-            metavar="P", min=0, max=1, help="Swap each message with the next with probability P."
-        ),
-    ] = 0.0,
-    seed: Annotated[
-        int | None,
-        typer.Option(
-            metavar="N",
-            help="Random seed, to drop, repeat and swap the same messages in every run.",
-        ),
-    ] = None,
-    stay: Annotated[
-        float,
-        typer.Option(metavar="S", min=0, help="Keep serving for S seconds after the last event."),
-    ] = STAY_S,
+    file: str,
+    port: int | None = None,
+    speed: float = 1.0,
+    drop: float = 0.0,
+    duplicate: float = 0.0,
+    reorder: float = 0.0,
+    seed: int | None = None,
+    stay: float = STAY_S,
 ) -> None:
     """Publish recorded events again, to test a client.
 

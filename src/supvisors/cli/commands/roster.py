@@ -8,50 +8,43 @@ from __future__ import annotations
 
 import json
 import sys
-from typing import Annotated
+from collections.abc import Sequence
 
-import typer
+import click
 
 from supvisors.cli.commands.setup_options import (
-    ExampleOption,
-    NameOption,
-    ReloadOption,
-    WebOption,
+    example_option,
+    name_option,
     parse_host_port,
+    reload_option,
+    web_option,
 )
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import AddressArgument, JsonOption, complete_address
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import address_argument, complete_address, json_option
+from supvisors.cli.setup.conf_option import Web, conf_option
 from supvisors.cli.show.progress import waiting_for
-from supvisors.cli.show.question import YesOption
+from supvisors.cli.show.question import yes_option
 
 
+@click.argument("name", metavar="NAME", help="The name of the new host in the cluster.")
+@click.argument(
+    "place",
+    metavar="HOST[:PORT]",
+    help="The new host's network address and internal_port. The default port is that of "
+    "this host. Omit both for a removed host that returns at its previous address.",
+)
+@click.argument(
+    "key",
+    metavar="KEY",
+    help="The new host's public key, as 'supvisors keys show' prints it on that host. Use "
+    "- to read the key from standard input.",
+)
+@json_option
+@conf_option
 def add(
-    name: Annotated[
-        str, typer.Argument(metavar="NAME", help="The name of the new host in the cluster.")
-    ],
-    place: Annotated[
-        str,
-        typer.Argument(
-            metavar="[HOST[:PORT]]",
-            help="The new host's network address and internal_port. The default port is that of "
-            "this host. Omit both for a removed host that returns at its previous address.",
-            show_default=False,
-        ),
-    ] = "",
-    key: Annotated[
-        str,
-        typer.Argument(
-            metavar="[KEY]",
-            help="The new host's public key, as 'supvisors keys show' prints it on that host. Use "
-            "- to read the key from standard input.",
-            show_default=False,
-        ),
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str, place: str = "", key: str = "", as_json: bool = False, conf: str | None = None
 ) -> None:
     """Add a host that you have configured by hand to the running cluster.
 
@@ -68,33 +61,32 @@ def add(
     print_result("add_address", True, f"{name} was added to the cluster", as_json)
 
 
+@click.argument(
+    "names",
+    nargs=-1,
+    metavar="HOST",
+    help="The hosts to remove.",
+    shell_complete=complete_address,
+)
+@click.option("--dead", is_flag=True, help="Remove all hosts that were lost or shut down.")
+@click.option(
+    "--older-than",
+    metavar="DURATION",
+    help="With --dead, remove only hosts that have been silent for this long, such as "
+    "30m, 12h or 7d.",
+)
+@click.option("--dry-run", is_flag=True, help="Show what would be removed, and change nothing.")
+@yes_option
+@json_option
+@conf_option
 def remove(
-    names: Annotated[
-        list[str] | None,
-        typer.Argument(
-            metavar="[HOST]...",
-            help="The hosts to remove.",
-            show_default=False,
-            autocompletion=complete_address,
-        ),
-    ] = None,
-    dead: Annotated[
-        bool, typer.Option("--dead", help="Remove all hosts that were lost or shut down.")
-    ] = False,
-    older_than: Annotated[
-        str | None,
-        typer.Option(
-            metavar="DURATION",
-            help="With --dead, remove only hosts that have been silent for this long, such as "
-            "30m, 12h or 7d.",
-        ),
-    ] = None,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Show what would be removed, and change nothing.")
-    ] = False,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    names: Sequence[str] = (),
+    dead: bool = False,
+    older_than: str | None = None,
+    dry_run: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Remove hosts from the running cluster.
 
@@ -108,14 +100,17 @@ def remove(
     from supvisors.cli.commands.removal import remove_hosts
 
     if bool(names) == dead:
-        raise typer.BadParameter("give either the names of hosts or --dead")
+        raise click.BadParameter("give either the names of hosts or --dead")
     if older_than is not None and not dead:
-        raise typer.BadParameter("--older-than requires --dead")
+        raise click.BadParameter("--older-than requires --dead")
     agent = server.connect(conf)
-    remove_hosts(agent, names or [], older_than, dry_run=dry_run, yes=yes, as_json=as_json)
+    remove_hosts(agent, names, older_than, dry_run=dry_run, yes=yes, as_json=as_json)
 
 
-def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@address_argument
+@json_option
+@conf_option
+def replace(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Let another machine take the name of a host that is dead.
 
     The next machine that uses the name joins the cluster as that host, and is given its programs.
@@ -128,22 +123,22 @@ def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     print_result("replace_address", True, f"another machine may now join as {address}", as_json)
 
 
+@click.argument(
+    "name",
+    metavar="NAME",
+    help="The name of the new host. Without it, that host chooses any name that is not in "
+    "use or reserved for a director or console.",
+)
+@click.option(
+    "--minutes",
+    metavar="N",
+    type=click.IntRange(min=1, max=10_080),
+    help="The number of minutes until the invitation expires.",
+)
+@json_option
+@conf_option
 def invite(
-    name: Annotated[
-        str,
-        typer.Argument(
-            metavar="[NAME]",
-            help="The name of the new host. Without it, that host chooses any name that is not in "
-            "use or reserved for a director or console.",
-            show_default=False,
-        ),
-    ] = "",
-    minutes: Annotated[
-        int,
-        typer.Option(min=1, max=10_080, help="The number of minutes until the invitation expires."),
-    ] = 60,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str = "", minutes: int = 60, as_json: bool = False, conf: str | None = None
 ) -> None:
     """Print an invitation with which one new host can join the cluster.
 
@@ -164,29 +159,32 @@ def invite(
         )
 
 
+@click.argument(
+    "line",
+    metavar="LINE",
+    help="The invitation that 'supvisors cluster invite' printed. Use - to read it from "
+    "standard input.",
+)
+@name_option
+@click.option(
+    "--at",
+    "place",
+    metavar="HOST[:PORT]",
+    help="The network address at which other hosts reach this one. The default is the IP "
+    "address from which this host reaches the inviting host.",
+)
+@conf_option
+@example_option
+@reload_option
+@web_option
 def join(
-    line: Annotated[
-        str,
-        typer.Argument(
-            metavar="LINE",
-            help="The invitation that 'supvisors cluster invite' printed. Use - to read it from "
-            "standard input.",
-        ),
-    ],
-    name: NameOption = None,
-    place: Annotated[
-        str | None,
-        typer.Option(
-            "--at",
-            metavar="HOST[:PORT]",
-            help="The network address at which other hosts reach this one. The default is the IP "
-            "address from which this host reaches the inviting host.",
-        ),
-    ] = None,
-    conf: ConfOption = None,
-    example: ExampleOption = False,
-    reload: ReloadOption = False,
-    web: WebOption = None,
+    line: str,
+    name: str | None = None,
+    place: str | None = None,
+    conf: str | None = None,
+    example: bool = False,
+    reload: bool = False,
+    web: Web | None = None,
 ) -> None:
     """Join this host to a cluster, using an invitation.
 
@@ -202,17 +200,14 @@ def join(
     join_cluster(invitation, requested, conf, example=example, reload=reload, web=web)
 
 
-def leave(
-    force: Annotated[
-        bool,
-        typer.Option(
-            "--force",
-            help="Continue even if the cluster refuses to remove this host, or if the host would "
-            "start a second copy of a program.",
-        ),
-    ] = False,
-    conf: ConfOption = None,
-) -> None:
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Continue even if the cluster refuses to remove this host, or if the host would "
+    "start a second copy of a program.",
+)
+@conf_option
+def leave(force: bool = False, conf: str | None = None) -> None:
     """Remove this host from its cluster, and undo the changes of 'supvisors cluster join'.
 
     The command refuses while this host's files have a group with failover that would then start

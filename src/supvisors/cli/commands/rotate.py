@@ -5,13 +5,13 @@ The old key stays active until every other host accepts the new key or is named 
 
 from __future__ import annotations
 
-from typing import Annotated
+from collections.abc import Sequence
 
-import typer
+import click
 
 from supvisors.cli.errors import FAILURE, SUCCESS, print_notice
 from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, probe_key
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
@@ -29,22 +29,18 @@ _DISTRIBUTE_HINT = (
 )
 
 
-def rotate(
-    make: Annotated[
-        bool, typer.Option("--make", help="Only create the new key, unless one is already pending.")
-    ] = False,
-    without: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="HOST",
-            help=(
-                "Switch to the new key even if the named host does not accept it yet. That host is "
-                "then disconnected from the local host. Can be repeated."
-            ),
-        ),
-    ] = None,
-    conf: ConfOption = None,
-) -> int:
+@click.option(
+    "--make", is_flag=True, help="Only create the new key, unless one is already pending."
+)
+@click.option(
+    "--without",
+    multiple=True,
+    metavar="HOST",
+    help="Switch to the new key even if the named host does not accept it yet. That host is "
+    "then disconnected from the local host. Can be repeated.",
+)
+@conf_option
+def rotate(make: bool = False, without: Sequence[str] = (), conf: str | None = None) -> int:
     """Replace the key of this host without stopping its agent.
 
     \b
@@ -61,7 +57,7 @@ def rotate(
     otherwise.
     """
     target = key_target_of(conf)
-    unknown = sorted(set(without or ()) - set(target.names))
+    unknown = sorted(set(without) - set(target.names))
     if unknown:
         raise CommandError(
             f"{', '.join(unknown)} is not in address_list",
@@ -86,7 +82,7 @@ def rotate(
     for name, result in results.items():
         print(f"{name:{max(map(len, results))}}  {_RESULT_TEXTS[result]}")
     not_ready = [name for name, result in results.items() if result is not KeyProbeResult.ACCEPTED]
-    if set(not_ready) - set(without or ()):
+    if set(not_ready) - set(without):
         print_notice(_DISTRIBUTE_HINT)
         return FAILURE
     with target.open() as store:

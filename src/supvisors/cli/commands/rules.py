@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Annotated, Final, TypedDict
+from typing import Final, TypedDict
 
-import typer
+import click
 from rich.console import Console
 from rich.text import Text
 
@@ -17,20 +17,27 @@ from supvisors.api.results import (
     ProcessRuleBody,
     StrategiesBody,
 )
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, complete_name, is_process
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import complete_name, is_process, json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
 
-rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
-rules.command("check")(check_rules)
-rules.command("apply")(apply_rules)
+
+@top_level("Set up", 40)
+@command_group
+def rules() -> None:
+    """Show, check or change the rules of applications."""
+
+
+rules.subcommand("check")(check_rules)
+rules.subcommand("apply")(apply_rules)
 
 #: The default values of a process rule, which the output omits.
 _DEFAULTS: Final = {
@@ -69,28 +76,16 @@ class _Rules(TypedDict):
     processes: list[NamedProcessRule]
 
 
-@top_level("Set up", 40)
-@rules.callback()
-def _rules(ctx: typer.Context) -> None:
-    """Show, check or change the rules of applications."""
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
-
-
-@rules.command("show")
-def show(
-    name: Annotated[
-        str,
-        typer.Argument(
-            metavar="NAME",
-            show_default=False,
-            help="An application or a program. The default is all managed applications.",
-            autocompletion=complete_name,
-        ),
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
-) -> None:
+@rules.subcommand("show")
+@click.argument(
+    "name",
+    metavar="NAME",
+    help="An application or a program. The default is all managed applications.",
+    shell_complete=complete_name,
+)
+@json_option
+@conf_option
+def show(name: str = "", as_json: bool = False, conf: str | None = None) -> None:
     """Show the active rules, as loaded by the agent on this host."""
     agent = server.connect(conf)
     found = _fetch_rules(agent, name)

@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import contextlib
 import os
-from typing import Annotated, Final
+from collections.abc import Sequence
+from typing import Final
 
-import typer
+import click
 
 from supvisors.api.results import RulesBody
 from supvisors.cli.errors import print_notice
+from supvisors.cli.parsing import PATH
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.remote.names import json_option
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.health_checks import check_command_warnings
 from supvisors.cli.setup.section import check_rules_files, settings_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.progress import waiting_for
-from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.cli.show.question import ask_user, dry_run_option, yes_option
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
@@ -34,20 +36,24 @@ _OUTCOMES: Final = {
 }
 
 
+@click.argument(
+    "files",
+    nargs=-1,
+    type=PATH,
+    metavar="FILE",
+    help="The rules file to install, or several that form one set. "
+    "The default is the configured rules_file or rules_files.",
+)
+@dry_run_option
+@yes_option
+@json_option
+@conf_option
 def apply_rules(
-    files: Annotated[
-        list[str] | None,
-        typer.Argument(
-            metavar="[FILE]...",
-            show_default=False,
-            help="The rules file to install, or several that form one set. "
-            "The default is the configured rules_file or rules_files.",
-        ),
-    ] = None,
-    dry_run: DryRunOption = False,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    files: Sequence[str] = (),
+    dry_run: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Install a rules file on all hosts.
 
@@ -69,7 +75,7 @@ def apply_rules(
         _check_configured_files(reading)
     agent = server.connect(conf)
     if as_json and not (yes or dry_run):
-        raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
+        raise click.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not as_json:
         with server.sending_file(), waiting_for("the comparison with the active rules"):
             preview = agent.apply_rules(text, file=name, dry_run=True)

@@ -3,36 +3,33 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
 
-import typer
+import click
 from rich.text import Text
 
 from supvisors.cli.commands.check import findings_as_json, print_findings, summarize_findings
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
+from supvisors.cli.parsing import PATH
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.config_checks import Finding, Severity
 from supvisors.cli.setup.section import examine_rules
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 
 
-def check_rules(
-    files: Annotated[
-        list[str],
-        typer.Argument(
-            metavar="FILE...",
-            show_default=False,
-            help="The rules file to check, or several that form one set.",
-        ),
-    ],
-    as_json: Annotated[
-        bool, typer.Option("--json", help="Print the result as a JSON object.")
-    ] = False,
-    conf: ConfOption = None,
-) -> int:
+@click.argument(
+    "files",
+    nargs=-1,
+    type=PATH,
+    metavar="FILE",
+    help="The rules file to check, or several that form one set.",
+)
+@click.option("--json", "as_json", is_flag=True, help="Print the result as a JSON object.")
+@conf_option
+def check_rules(files: Sequence[str], as_json: bool = False, conf: str | None = None) -> int:
     """Check a rules file for errors. This does not need a running supervisord.
 
     Prints one line for each error or warning, with the location, the problem and the fix. The rules

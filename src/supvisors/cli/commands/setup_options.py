@@ -3,44 +3,38 @@
 from __future__ import annotations
 
 import re
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.cli.setup.conf_option import Web
 
 _HOST_PORT: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
 
 
-WebOption = Annotated[
-    Web | None,
-    typer.Option(
-        help="Where to serve the web UI: on loopback (the default), on the network with a "
-        "generated TLS certificate, or not at all.",
-    ),
-]
-NameOption = Annotated[
-    str | None,
-    typer.Option(
-        help="The name of this host in the cluster. The default is supervisord's identifier if "
-        "you have set one, otherwise the host name.",
-    ),
-]
-ExampleOption = Annotated[
-    bool,
-    typer.Option(
-        "--example",
-        help="Also install a small example application: a web server and its database.",
-    ),
-]
-ReloadOption = Annotated[
-    bool,
-    typer.Option(
-        "--reload",
-        help="Reload supervisord afterwards, and wait until Supvisors is ready. This stops all "
-        "programs of this supervisord, and then starts those with autostart = true.",
-    ),
-]
+web_option = click.option(
+    "--web",
+    type=click.Choice(Web, case_sensitive=False),
+    help="Where to serve the web UI: on loopback (the default), on the network with a "
+    "generated TLS certificate, or not at all.",
+)
+name_option = click.option(
+    "--name",
+    metavar="NAME",
+    help="The name of this host in the cluster. The default is supervisord's identifier if "
+    "you have set one, otherwise the host name.",
+)
+example_option = click.option(
+    "--example",
+    is_flag=True,
+    help="Also install a small example application: a web server and its database.",
+)
+reload_option = click.option(
+    "--reload",
+    is_flag=True,
+    help="Reload supervisord afterwards, and wait until Supvisors is ready. This stops all "
+    "programs of this supervisord, and then starts those with autostart = true.",
+)
 
 
 def parse_host_port(text: str | None) -> tuple[str, int]:
@@ -49,5 +43,5 @@ def parse_host_port(text: str | None) -> tuple[str, int]:
         return "", 0
     match = _HOST_PORT.fullmatch(text)
     if match is None:
-        raise typer.BadParameter(f"{text!r} is not of the form host, host:port or [IPv6]:port")
+        raise click.BadParameter(f"{text!r} is not of the form host, host:port or [IPv6]:port")
     return match["host"].strip("[]"), int(match["port"] or 0)

@@ -6,11 +6,11 @@ shown.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Annotated, Final, TypedDict
+from typing import Final, TypedDict
 
-import typer
+import click
 from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics, ProcessStatistics
@@ -18,14 +18,14 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
-    FilterArgument,
-    JsonOption,
     check_names,
     expand,
+    filter_argument,
+    json_option,
     matches_name,
     namespec_of,
 )
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -43,16 +43,16 @@ class _Usage(TypedDict, total=False):
 
 
 @top_level("Monitor", 50)
+@filter_argument
+@click.option(
+    "--history",
+    is_flag=True,
+    help="Show the last ten minutes for each host. This needs the HTTP server.",
+)
+@json_option
+@conf_option
 def stats(
-    names: FilterArgument = None,
-    history: Annotated[
-        bool,
-        typer.Option(
-            "--history", help="Show the last ten minutes for each host. This needs the HTTP server."
-        ),
-    ] = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    names: Sequence[str] = (), history: bool = False, as_json: bool = False, conf: str | None = None
 ) -> int:
     """Show the CPU, memory, disk and network usage.
 
@@ -61,7 +61,7 @@ def stats(
     processors for a host.
     """
     agent = server.connect(conf)
-    names = expand(agent, names or ())
+    names = expand(agent, names)
     hosts = _hosts(agent, names)
 
     def is_selected(host: str, namespec: str) -> bool:

@@ -13,9 +13,9 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import TYPE_CHECKING, Final
 
-import typer
+import click
 from rich.console import Console
 from rich.text import Text
 
@@ -23,13 +23,13 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
-    FilterArgument,
-    JsonOption,
     complete_address,
     expand,
+    filter_argument,
+    json_option,
     namespec_of,
 )
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.causes import (
     OWN_GROUPS,
     CauseWarning,
@@ -81,55 +81,53 @@ WATCH_PERIOD_S: Final = 1.0
 
 
 @top_level("Monitor", 10)
+@filter_argument
+@click.option(
+    "--all",
+    "-a",
+    "--verbose",
+    "show_all",
+    is_flag=True,
+    help="Show every warning, the states of the event interface, Supvisors' own programs "
+    "and the checksum of the rules.",
+)
+@click.option("--failed", is_flag=True, help="Show only hosts and programs that have a problem.")
+@click.option(
+    "--host",
+    "--address",
+    "address",
+    multiple=True,
+    metavar="HOST",
+    help="Show only the named host and the programs that run on it. Can be repeated.",
+    shell_complete=complete_address,
+)
+@click.option(
+    "--check",
+    is_flag=True,
+    help="Print only the warnings, and exit with status 1 if there are any.",
+)
+@click.option(
+    "--watch", "watched", is_flag=True, help="Refresh the output every second, until Ctrl-C."
+)
+@click.option("--plans", is_flag=True, help="Show only the starts and stops in progress.")
+@click.option("--conflicts", is_flag=True, help="Show only programs that run on too many hosts.")
+@click.option(
+    "--availability", is_flag=True, help="Show the last 24 hours of all or the named applications."
+)
+@json_option
+@conf_option
 def status(
-    names: FilterArgument = None,
-    show_all: Annotated[
-        bool,
-        typer.Option(
-            "--all",
-            "-a",
-            "--verbose",
-            help="Show every warning, the states of the event interface, Supvisors' own programs "
-            "and the checksum of the rules.",
-        ),
-    ] = False,
-    failed: Annotated[
-        bool, typer.Option("--failed", help="Show only hosts and programs that have a problem.")
-    ] = False,
-    address: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--host",
-            "--address",
-            metavar="HOST",
-            show_default=False,
-            help="Show only the named host and the programs that run on it. Can be repeated.",
-            autocompletion=complete_address,
-        ),
-    ] = None,
-    check: Annotated[
-        bool,
-        typer.Option(
-            "--check", help="Print only the warnings, and exit with status 1 if there are any."
-        ),
-    ] = False,
-    watched: Annotated[
-        bool, typer.Option("--watch", help="Refresh the output every second, until Ctrl-C.")
-    ] = False,
-    plans: Annotated[
-        bool, typer.Option("--plans", help="Show only the starts and stops in progress.")
-    ] = False,
-    conflicts: Annotated[
-        bool, typer.Option("--conflicts", help="Show only programs that run on too many hosts.")
-    ] = False,
-    availability: Annotated[
-        bool,
-        typer.Option(
-            "--availability", help="Show the last 24 hours of all or the named applications."
-        ),
-    ] = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    names: Sequence[str] = (),
+    show_all: bool = False,
+    failed: bool = False,
+    address: Sequence[str] = (),
+    check: bool = False,
+    watched: bool = False,
+    plans: bool = False,
+    conflicts: bool = False,
+    availability: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> int:
     """Show the state of all hosts and programs, and any warnings.
 
@@ -175,11 +173,11 @@ def status(
         }
         part, *others = (option for option, value in options.items() if value)
         if others:
-            raise typer.BadParameter(f"{part} cannot be combined with {others[0]}")
-        _show_part(server.connect(conf), part, names or (), as_json)
+            raise click.BadParameter(f"{part} cannot be combined with {others[0]}")
+        _show_part(server.connect(conf), part, names, as_json)
         return SUCCESS
     if watched and (check or as_json):
-        raise typer.BadParameter("--watch cannot be combined with --check or --json")
+        raise click.BadParameter("--watch cannot be combined with --check or --json")
     agent = server.connect(conf)
 
     def selected(found: StatusBody) -> StatusBody:
@@ -187,7 +185,7 @@ def status(
             return found
         from supvisors.cli.show.selection import select
 
-        return select(found, expand(agent, names or ()), address or (), failed=failed)
+        return select(found, expand(agent, names), address, failed=failed)
 
     def draw(console: Console) -> None:
         whole = agent.get_status()
@@ -197,7 +195,7 @@ def status(
 
         # The agent's clock may differ from ours.
         now_ms = found["now_ms"]
-        named = {name.partition(":")[0] for name in names or ()}
+        named = {name.partition(":")[0] for name in names}
         show_status(console, found, now_ms, show_all=show_all, named=named)
 
     if watched:
@@ -523,11 +521,11 @@ def _watch(draw: Callable[[Console], None]) -> None:
 
     Raises:
         CommandError: the first call of `draw` failed.
-        typer.BadParameter: standard output is not a terminal.
+        click.BadParameter: standard output is not a terminal.
     """
     console = open_console()
     if not console.is_terminal:
-        raise typer.BadParameter("--watch requires standard output to be a terminal")
+        raise click.BadParameter("--watch requires standard output to be a terminal")
     console.soft_wrap = False  # long lines would push the first lines off the screen
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with suppress(KeyboardInterrupt):

@@ -14,13 +14,13 @@ import sys
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import product
-from typing import Annotated, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
-import typer
+import click
 
 from supvisors.api.results import FactsBody, OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX, RUN_START
@@ -29,15 +29,15 @@ from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
     NAME_HELP,
-    JsonOption,
     as_namespec,
     complete_address,
     complete_name,
+    json_option,
     namespec_of,
     with_group,
 )
 from supvisors.cli.remote.several import for_each
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import PRESENT_STATES
@@ -62,53 +62,49 @@ _Chunks = queue.Queue[tuple[_Copy, str, OutputBody | str]]
 
 
 @top_level("Troubleshoot", 10)
+@click.argument("names", nargs=-1, metavar="NAME", help=NAME_HELP, shell_complete=complete_name)
+@click.option(
+    "--follow", "-f", "follows", is_flag=True, help="Keep printing new output, until Ctrl-C."
+)
+@click.option(
+    "--lines",
+    "-n",
+    "line_count",
+    type=click.IntRange(min=0),
+    metavar="LINES",
+    help=f"Show the last LINES lines, up to {OUTPUT_BYTES_MAX} bytes.",
+)
+@click.option(
+    "--bytes",
+    "length",
+    type=click.IntRange(min=1, max=OUTPUT_BYTES_MAX),
+    metavar="N",
+    help=f"Show the last N bytes. The default is {TAIL_BYTES}.",
+)
+@click.option("--stdout", "of_stdout", is_flag=True, help="Show only standard output.")
+@click.option(
+    "--stderr", "of_stderr", is_flag=True, help="Show only standard error, if it has its own log."
+)
+@click.option(
+    "--host",
+    "--address",
+    "address",
+    metavar="HOST",
+    help="Read the log on the named host.",
+    shell_complete=complete_address,
+)
+@json_option
+@conf_option
 def tail(
-    names: Annotated[
-        list[str],
-        typer.Argument(
-            metavar="NAME...", show_default=False, help=NAME_HELP, autocompletion=complete_name
-        ),
-    ],
-    follows: Annotated[
-        bool, typer.Option("--follow", "-f", help="Keep printing new output, until Ctrl-C.")
-    ] = False,
-    line_count: Annotated[
-        int | None,
-        typer.Option(
-            "--lines",
-            "-n",
-            metavar="LINES",
-            min=0,
-            help=f"Show the last LINES lines, up to {OUTPUT_BYTES_MAX} bytes.",
-        ),
-    ] = None,
-    length: Annotated[
-        int | None,
-        typer.Option(
-            "--bytes",
-            metavar="N",
-            min=1,
-            max=OUTPUT_BYTES_MAX,
-            help=f"Show the last N bytes. The default is {TAIL_BYTES}.",
-        ),
-    ] = None,
-    of_stdout: Annotated[bool, typer.Option("--stdout", help="Show only standard output.")] = False,
-    of_stderr: Annotated[
-        bool, typer.Option("--stderr", help="Show only standard error, if it has its own log.")
-    ] = False,
-    address: Annotated[
-        str,
-        typer.Option(
-            "--host",
-            "--address",
-            metavar="HOST",
-            show_default=False,
-            help="Read the log on the named host.",
-            autocompletion=complete_address,
-        ),
-    ] = "",
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    names: Sequence[str],
+    follows: bool = False,
+    line_count: int | None = None,
+    length: int | None = None,
+    of_stdout: bool = False,
+    of_stderr: bool = False,
+    address: str = "",
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> int:
     """Show the end of a program's log. 'logs' does the same.
 
@@ -118,7 +114,7 @@ def tail(
     error only with --stderr. You can omit the group of a program whose name is unique.
     """
     if line_count is not None and length is not None:
-        raise typer.BadParameter("--lines cannot be combined with --bytes")
+        raise click.BadParameter("--lines cannot be combined with --bytes")
     size = length or (TAIL_BYTES if line_count is None else OUTPUT_BYTES_MAX)
     agent = server.connect(conf)
     channels = ["stdout", "stderr"]
@@ -193,7 +189,7 @@ class _Logs:
         if len(missing) == len(self.channels):
             raise missing[0]
 
-    def follow(self, names: list[str]) -> None:
+    def follow(self, names: Sequence[str]) -> None:
         """Print new output until standard output is closed."""
         chunks: _Chunks = queue.Queue(len(self.copies))
         threading.Thread(target=self._search, args=[names, chunks], daemon=True).start()
@@ -214,7 +210,7 @@ class _Logs:
                 self._print(copy, lines)
             sys.stdout.flush()
 
-    def _search(self, names: list[str], chunks: _Chunks) -> None:
+    def _search(self, names: Sequence[str], chunks: _Chunks) -> None:
         """Start a thread for each log, also of the copies that appear later."""
         latest_ms = max(self.copies.values())
 

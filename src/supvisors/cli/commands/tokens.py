@@ -8,31 +8,30 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Annotated, Any
+from typing import Any
 
-import typer
+import click
 
 from supvisors.api.roles import Role
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.storage.tokens import TokenStore, new_token, record_of
 from supvisors.text.plain_text import json_text
 
-TokenName = Annotated[
-    str, typer.Argument(metavar="NAME", help="Name of the token, shown in the history and in logs.")
-]
-
-tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+token_argument = click.argument(
+    "name", metavar="NAME", help="Name of the token, shown in the history and in logs."
+)
 
 
 @top_level("Manage access", 20)
-@tokens.callback()
-def _tokens(ctx: typer.Context) -> None:
+@command_group
+def tokens() -> None:
     """Manage the access tokens for the HTTP API and the web UI.
 
     Changes take effect within a second. Each token has one of these roles, listed from least to
@@ -44,37 +43,38 @@ def _tokens(ctx: typer.Context) -> None:
       operate  start and stop programs, and drain hosts
       admin    fence hosts, change the rules, and manage the whole cluster
     """
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
 
 
-@tokens.command()
+@tokens.subcommand()
+@token_argument
+@click.option(
+    "--role",
+    type=click.Choice(Role, case_sensitive=False),
+    help="What the token is allowed to do. The default, watch, is read-only.",
+)
+@click.option(
+    "--days",
+    type=click.IntRange(min=1, max=36_500),
+    metavar="N",
+    help="Expire the token after N days.",
+)
+@click.option(
+    "--hash",
+    "line",
+    metavar="LINE",
+    help="Copy an existing token, using the output of 'supvisors tokens show' on another host.",
+)
+@conf_option
 def add(
-    name: TokenName,
-    role: Annotated[
-        Role | None,
-        typer.Option(help="What the token is allowed to do. The default, watch, is read-only."),
-    ] = None,
-    days: Annotated[
-        int | None,
-        typer.Option(metavar="N", min=1, max=36_500, help="Expire the token after N days."),
-    ] = None,
-    line: Annotated[
-        str | None,
-        typer.Option(
-            "--hash",
-            metavar="LINE",
-            help=(
-                "Copy an existing token, using the output of 'supvisors tokens show' on another "
-                "host."
-            ),
-        ),
-    ] = None,
-    conf: ConfOption = None,
+    name: str,
+    role: Role | None = None,
+    days: int | None = None,
+    line: str | None = None,
+    conf: str | None = None,
 ) -> None:
     """Create a token and print it. It cannot be shown again."""
     if line is not None and (role or days):
-        raise typer.BadParameter(
+        raise click.BadParameter(
             "--hash cannot be combined with --role or --days, because the value of --hash "
             "already contains the role and the expiry date"
         )
@@ -92,8 +92,10 @@ def add(
     )
 
 
-@tokens.command("list")
-def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@tokens.subcommand("list")
+@json_option
+@conf_option
+def list_tokens(as_json: bool = False, conf: str | None = None) -> None:
     """List the tokens with their roles and expiry dates."""
     with _open_store(conf, "") as store:
         found = [_entry(store, name) for name in store.names()]
@@ -108,16 +110,20 @@ def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
         print("no tokens. Hint: create one with 'supvisors tokens add NAME'")
 
 
-@tokens.command()
-def show(name: TokenName, conf: ConfOption = None) -> None:
+@tokens.subcommand()
+@token_argument
+@conf_option
+def show(name: str, conf: str | None = None) -> None:
     """Print a token's hash, for 'add --hash' on other hosts."""
     with _open_store(conf, name) as store:
         line = store.read(name).line
     print(line)
 
 
-@tokens.command()
-def remove(name: TokenName, conf: ConfOption = None) -> None:
+@tokens.subcommand()
+@token_argument
+@conf_option
+def remove(name: str, conf: str | None = None) -> None:
     """Revoke a token on this host, and close the streams that use it."""
     with _open_store(conf, name) as store:
         store.remove(name)

@@ -9,21 +9,20 @@ import os
 from contextlib import closing
 from dataclasses import replace
 from importlib.util import find_spec
-from typing import Annotated
 
-import typer
+import click
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.server import find_server
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.setup.event_port import (
-    HostOption,
-    KeyOption,
-    PortOption,
-    ServerKeyOption,
     configured_event_port,
     curve_keys_of,
+    host_option,
+    key_option,
+    port_option,
+    server_key_option,
 )
 from supvisors.cli.top.agent_client import AgentConnection
 from supvisors.cli.top.cluster_model import ClusterModel
@@ -36,18 +35,21 @@ from supvisors.files.installation import extra_hint
 
 
 @top_level("Monitor", 20)
+@click.option(
+    "--watch", is_flag=True, help="Read-only mode: disable the keys that start and stop programs."
+)
+@host_option
+@port_option
+@server_key_option
+@key_option
+@conf_option
 def top(
-    watch: Annotated[
-        bool,
-        typer.Option(
-            "--watch", help="Read-only mode: disable the keys that start and stop programs."
-        ),
-    ] = False,
-    host: HostOption = EVENT_HOST,
-    port: PortOption = None,
-    server_key: ServerKeyOption = None,
-    key: KeyOption = None,
-    conf: ConfOption = None,
+    watch: bool = False,
+    host: str = EVENT_HOST,
+    port: int | None = None,
+    server_key: str | None = None,
+    key: str | None = None,
+    conf: str | None = None,
 ) -> int:
     """Monitor and control the cluster in a full-screen view.
 

@@ -9,25 +9,25 @@ import json
 import shlex
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody
 from supvisors.api.table import DEPLOYMENT_TIMEOUT_S, HEALTHY_TIME_S
-from supvisors.cli.commands.control import HealthyTimeOption
-from supvisors.cli.commands.fleet import OnlyArgument, WithoutOption
+from supvisors.cli.commands.control import healthy_time_option
+from supvisors.cli.commands.fleet import only_argument, without_option
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.deployment import ATTACH_HINT, Follower, error_of, outcome
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.remote.names import json_option
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
-from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.cli.show.question import ask_user, dry_run_option, yes_option
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.deployments import DeploymentState, Relation
@@ -45,34 +45,39 @@ _RELATED_WARNINGS: Final = (
 )
 
 
+@only_argument
+@without_option
+@click.option(
+    "--rolling", type=click.IntRange(min=1), metavar="K", help="Update K hosts at a time."
+)
+@click.option(
+    "--timeout",
+    "timeout_s",
+    type=click.IntRange(min=1),
+    metavar="SECONDS",
+    help="Revert the update if a host takes longer than this, plus --healthy-time. The "
+    f"default is {DEPLOYMENT_TIMEOUT_S}, or twice the longest 'within' of the groups' "
+    "checks if that is more.",
+)
+@healthy_time_option
+@click.option("--no-revert", is_flag=True, help="Keep the new definitions if they fail.")
+@click.option("--cancel", is_flag=True, help="Revert the update that is running.")
+@dry_run_option
+@yes_option
+@json_option
+@conf_option
 def update(
-    only: OnlyArgument = None,
-    without: WithoutOption = None,
-    rolling: Annotated[
-        int, typer.Option("--rolling", metavar="K", min=1, help="Update K hosts at a time.")
-    ] = 1,
-    timeout_s: Annotated[
-        int | None,
-        typer.Option(
-            "--timeout",
-            metavar="SECONDS",
-            min=1,
-            help="Revert the update if a host takes longer than this, plus --healthy-time. The "
-            f"default is {DEPLOYMENT_TIMEOUT_S}, or twice the longest 'within' of the groups' "
-            "checks if that is more.",
-        ),
-    ] = None,
-    healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
-    no_revert: Annotated[
-        bool, typer.Option("--no-revert", help="Keep the new definitions if they fail.")
-    ] = False,
-    cancel: Annotated[
-        bool, typer.Option("--cancel", help="Revert the update that is running.")
-    ] = False,
-    dry_run: DryRunOption = False,
-    yes: YesOption = False,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    only: Sequence[str] = (),
+    without: Sequence[str] = (),
+    rolling: int = 1,
+    timeout_s: int | None = None,
+    healthy_time_s: int = HEALTHY_TIME_S,
+    no_revert: bool = False,
+    cancel: bool = False,
+    dry_run: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> int:
     """Load changed configuration files on each host in turn, and revert them if they fail.
 
@@ -88,15 +93,15 @@ def update(
     command to follow it again. It needs a master, and must run on a director or a console.
     """
     if cancel and (only or without or dry_run):
-        raise typer.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
+        raise click.BadParameter("--cancel reverts the whole update. Hint: give no other argument")
 
     agent = server.connect(conf, caller=user_name())
     log = _silent if as_json else _print_line
     if cancel:
         return _cancel(agent, log, as_json=as_json)
 
-    named = ",".join(only or ())
-    excluded = ",".join(without or ())
+    named = ",".join(only)
+    excluded = ",".join(without)
     preview = _preview(agent, named, excluded)
 
     if dry_run or not as_json:
@@ -198,7 +203,7 @@ def _confirm(preview: PreviewBody, *, is_confirmed: bool, as_json: bool) -> None
     if is_confirmed or not has_changes or preview["relation"] == Relation.CONFLICTS:
         return
     if as_json:
-        raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
+        raise click.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     ask_user("These changes will be applied.")
 
 

@@ -6,11 +6,12 @@ import json
 
 from supvisors import __version__
 from supvisors.cli.command_table import top_level
-from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.remote.names import json_option
 
 
 @top_level("Set up", 60)
-def version(as_json: JsonOption = False) -> None:
+@json_option
+def version(as_json: bool = False) -> None:
     """Show the installed version of Supvisors.
 
     To see the versions that are running on all hosts, use 'supvisors cluster versions'.

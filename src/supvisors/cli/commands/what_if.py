@@ -2,65 +2,69 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
-import typer
+import click
 
 from supvisors.api.results import DryRunBody
+from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.control import (
-    ArgsOption,
-    HereOption,
-    RollingOption,
-    StrategyOption,
+    args_option,
     check_start_selection,
     check_stop_selection,
+    here_option,
+    rolling_option,
+    strategy_option,
 )
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote.names import (
-    AddressArgument,
-    AddressOption,
-    AnyOption,
-    JsonOption,
-    KeepOption,
-    NameArgument,
-    StartAllOption,
-    StopAllOption,
+    address_argument,
+    address_option,
+    any_option,
     as_namespec,
+    json_option,
+    keep_option,
+    name_argument,
+    start_all_option,
+    stop_all_option,
 )
 from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.server import connect
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.health import others_text, ready_text
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.domain.model import StartingStrategy
 from supvisors.text.plain_text import json_text, printable
 
-what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
-
 
 @top_level("Troubleshoot", 40)
-@what_if.callback()
-def _what_if(ctx: typer.Context) -> None:
+@command_group
+def what_if() -> None:
     """Preview the effect of a command or of a host failure.
 
     This is a dry run that changes nothing. It assumes that every start and stop succeeds.
     """
-    if ctx.invoked_subcommand is None:
-        print(ctx.get_help())
 
 
-@what_if.command()
+@what_if.subcommand()
+@name_argument
+@start_all_option
+@any_option
+@strategy_option
+@args_option
+@here_option
+@address_option
+@json_option
+@conf_option
 def start(
-    name: NameArgument = "",
-    is_all: StartAllOption = False,
-    pattern: AnyOption = None,
-    strategy: StrategyOption = "",
-    extra_args: ArgsOption = "",
-    here: HereOption = False,
-    address: AddressOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str = "",
+    is_all: bool = False,
+    pattern: str | None = None,
+    strategy: str = "",
+    extra_args: str = "",
+    here: bool = False,
+    address: str | None = None,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Show where and in which order programs would start."""
     check_start_selection(name, is_all, pattern, strategy, extra_args, here, address)
@@ -78,13 +82,18 @@ def start(
     _show(found, as_json)
 
 
-@what_if.command()
+@what_if.subcommand()
+@name_argument
+@stop_all_option
+@address_option
+@json_option
+@conf_option
 def stop(
-    name: NameArgument = "",
-    is_all: StopAllOption = False,
-    address: AddressOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str = "",
+    is_all: bool = False,
+    address: str | None = None,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Show in which order programs would stop."""
     check_stop_selection(name, is_all, address)
@@ -94,15 +103,22 @@ def stop(
     _show(found, as_json)
 
 
-@what_if.command()
+@what_if.subcommand()
+@name_argument
+@strategy_option
+@args_option
+@rolling_option
+@address_option
+@json_option
+@conf_option
 def restart(
-    name: NameArgument,
-    strategy: StrategyOption = "",
-    extra_args: ArgsOption = "",
-    rolling: RollingOption = None,
-    address: AddressOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    name: str,
+    strategy: str = "",
+    extra_args: str = "",
+    rolling: int | None = None,
+    address: str | None = None,
+    as_json: bool = False,
+    conf: str | None = None,
 ) -> None:
     """Show the stops and starts that a restart would cause."""
     with naming_options(address=address, args=extra_args, rolling=rolling, strategy=strategy):
@@ -112,22 +128,23 @@ def restart(
     _show(found, as_json)
 
 
-@what_if.command()
-def move(
-    name: NameArgument, host: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None
-) -> None:
+@what_if.subcommand()
+@name_argument
+@address_argument
+@json_option
+@conf_option
+def move(name: str, address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Show the stops and starts that a move would cause."""
-    _show(connect(conf).plan_on_host(as_namespec(name), "move", host), as_json)
+    _show(connect(conf).plan_on_host(as_namespec(name), "move", address), as_json)
 
 
-@what_if.command()
+@what_if.subcommand()
+@click.argument("strategy", metavar="STRATEGY|NAME", help="See 'supvisors conciliate'.")
+@keep_option
+@json_option
+@conf_option
 def conciliate(
-    strategy: Annotated[
-        str, typer.Argument(metavar="STRATEGY|NAME", help="See 'supvisors conciliate'.")
-    ],
-    keep: KeepOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
+    strategy: str, keep: str | None = None, as_json: bool = False, conf: str | None = None
 ) -> None:
     """Show which copies 'supvisors conciliate' would stop."""
     if keep is None:
@@ -136,14 +153,20 @@ def conciliate(
         _show(connect(conf).plan_on_host(as_namespec(strategy), "keep", keep), as_json)
 
 
-@what_if.command()
-def drain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@what_if.subcommand()
+@address_argument
+@json_option
+@conf_option
+def drain(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Show where the programs of a host would move."""
     _show(connect(conf).plan_drain(address), as_json)
 
 
-@what_if.command()
-def loss(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+@what_if.subcommand()
+@address_argument
+@json_option
+@conf_option
+def loss(address: str, as_json: bool = False, conf: str | None = None) -> None:
     """Show which programs would fail over if a host lost power."""
     _show(connect(conf).plan_loss(address), as_json)
 

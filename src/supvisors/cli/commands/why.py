@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 from rich.console import Console
 from rich.text import Text
 
@@ -17,13 +17,13 @@ from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.explanation import Explanation
 from supvisors.cli.remote.names import (
-    JsonOption,
-    NameArgument,
     as_namespec,
+    json_option,
+    name_argument,
     namespec_of,
     with_group,
 )
-from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown
 from supvisors.cli.show.tables import (
@@ -49,17 +49,19 @@ _INTENT_TEXTS: Final = {
 
 
 @top_level("Troubleshoot", 20, several=True)
+@name_argument
+@json_option
+@conf_option
+@click.option("--brief", is_flag=True, help="Show one line for each process of an application.")
+@click.option(
+    "--verbose", "-v", is_flag=True, help="Show the rule, hosts and changes of each process."
+)
 def why(
-    name: NameArgument,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
-    brief: Annotated[
-        bool, typer.Option("--brief", help="Show one line for each process of an application.")
-    ] = False,
-    verbose: Annotated[
-        bool,
-        typer.Option("--verbose", "-v", help="Show the rule, hosts and changes of each process."),
-    ] = False,
+    name: str,
+    as_json: bool = False,
+    conf: str | None = None,
+    brief: bool = False,
+    verbose: bool = False,
 ) -> None:
     """Explain why an application or a program is in its current state.
 

@@ -17,9 +17,9 @@ import threading
 import time
 from collections.abc import Coroutine, Sequence
 from functools import partial
-from typing import Annotated, Any, Final
+from typing import Any, Final
 
-import typer
+import click
 import zmq.asyncio
 from rich.console import Console
 from rich.text import Text
@@ -45,34 +45,31 @@ POLL_S: Final = 0.1
 
 
 @top_level("Set up", 10)
+@click.option(
+    "--hosts",
+    "--addresses",
+    "addresses",
+    type=click.IntRange(min=1, max=len(NAMES)),
+    help="Number of hosts. Defaults to 3, or 5 with --cluster.",
+    metavar="N",
+)
+@click.option("--seconds", type=click.FloatRange(min=1), help="Exit after S seconds.", metavar="S")
+@click.option("--open", "open_browser", is_flag=True, help="Open the web UI in a browser.")
+@click.option(
+    "--pause",
+    type=click.FloatRange(min=0),
+    metavar="S",
+    help="Seconds to pause between the steps of the demo.",
+)
+@click.option("--no-page", is_flag=True, help="Print the events instead of serving the web UI.")
+@click.option("--cluster", is_flag=True, help="Connect the hosts through three NATS servers.")
 def demo(
-    addresses: Annotated[
-        int | None,
-        typer.Option(
-            "--hosts",
-            "--addresses",
-            min=1,
-            max=len(NAMES),
-            help="Number of hosts. Defaults to 3, or 5 with --cluster.",
-            metavar="N",
-        ),
-    ] = None,
-    seconds: Annotated[
-        float | None, typer.Option(min=1, help="Exit after S seconds.", metavar="S")
-    ] = None,
-    open_browser: Annotated[
-        bool, typer.Option("--open", help="Open the web UI in a browser.")
-    ] = False,
-    pause: Annotated[
-        float,
-        typer.Option(min=0, metavar="S", help="Seconds to pause between the steps of the demo."),
-    ] = 8,
-    no_page: Annotated[
-        bool, typer.Option("--no-page", help="Print the events instead of serving the web UI.")
-    ] = False,
-    cluster: Annotated[
-        bool, typer.Option("--cluster", help="Connect the hosts through three NATS servers.")
-    ] = False,
+    addresses: int | None = None,
+    seconds: float | None = None,
+    open_browser: bool = False,
+    pause: float = 8,
+    no_page: bool = False,
+    cluster: bool = False,
 ) -> None:
     """Run a temporary demo cluster on this machine.
 
@@ -88,7 +85,7 @@ def demo(
     The demo uses only a temporary directory and loopback addresses. Press Ctrl-C to end it.
     """
     if open_browser and no_page:
-        raise typer.BadParameter("--open cannot be combined with --no-page")
+        raise click.BadParameter("--open cannot be combined with --no-page")
     server = _require_nats_server() if cluster else None
     count = addresses or (len(NAMES) if cluster else TRIO)
     if not no_page and not all(map(importlib.util.find_spec, LIBRARIES)):

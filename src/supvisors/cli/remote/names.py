@@ -9,9 +9,9 @@ import os
 import re
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import TYPE_CHECKING, Final
 
-import typer
+import click
 
 from supvisors.client.errors import CommandError
 
@@ -161,19 +161,19 @@ def rejoin_colons(environment: dict[str, str] | os._Environ[str]) -> None:
     environment["COMP_CWORD"] = str(len(joined) - 1)
 
 
-def complete_address(ctx: typer.Context, incomplete: str) -> list[str]:
+def complete_address(ctx: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
     """Return the host names that start with `incomplete`."""
     hosts, _ = _known(ctx)
     return _completions(hosts, incomplete)
 
 
-def complete_name(ctx: typer.Context, incomplete: str) -> list[str]:
+def complete_name(ctx: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
     """Return the application and process names that start with `incomplete`."""
     _, programs = _known(ctx)
     return _completions(programs, incomplete)
 
 
-def complete_any(ctx: typer.Context, incomplete: str) -> list[str]:
+def complete_any(ctx: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
     """Return the host, application and process names that start with `incomplete`."""
     hosts, programs = _known(ctx)
     return _completions(hosts + programs, incomplete)
@@ -185,7 +185,7 @@ def _completions(names: Iterable[str], incomplete: str) -> list[str]:
     return [name.removeprefix(prefix) for name in names if name.startswith(typed)]
 
 
-def _known(ctx: typer.Context) -> tuple[list[str], list[str]]:
+def _known(ctx: click.Context) -> tuple[list[str], list[str]]:
     """Return the names of the hosts, and those of the applications and processes."""
     from supvisors.cli.remote.server import connect
 
@@ -201,79 +201,61 @@ def _known(ctx: typer.Context) -> tuple[list[str], list[str]]:
 # --- arguments and options shared by several commands --------------------------------------
 
 
-def _not_empty(host: str | None) -> str | None:
+def _not_empty(_ctx: click.Context, _option: click.Parameter, host: str | None) -> str | None:
     """Reject an empty host, such as an unset shell variable, which the API takes for all hosts."""
     if host == "":
-        raise typer.BadParameter("the name of the host is empty")
+        raise click.BadParameter("the name of the host is empty")
     return host
 
 
 NAME_HELP: Final = "A program, an application, 'group:program', 'group:process' or 'group:*'."
-NameArgument = Annotated[
-    str,
-    typer.Argument(
-        metavar="NAME", show_default=False, help=NAME_HELP, autocompletion=complete_name
-    ),
-]
-FilterArgument = Annotated[
-    list[str] | None,
-    typer.Argument(
-        metavar="[NAME]...",
-        show_default=False,
-        help="Show only these programs, applications, processes or hosts.",
-        autocompletion=complete_any,
-    ),
-]
-AddressArgument = Annotated[
-    str,
-    typer.Argument(
-        metavar="HOST",
-        show_default=False,
-        help="The name of a host, as shown by 'supvisors status'.",
-        autocompletion=complete_address,
-    ),
-]
-AddressOption = Annotated[
-    str | None,
-    typer.Option(
-        "--host",
-        "--address",
-        metavar="HOST",
-        show_default=False,
-        help="Act only on the copy on this host.",
-        callback=_not_empty,
-        autocompletion=complete_address,
-    ),
-]
-KeepOption = Annotated[
-    str | None,
-    typer.Option(
-        "--keep",
-        metavar="HOST",
-        show_default=False,
-        help="Keep the named program's copy on this host, and stop its other copies. "
-        "'*' spreads the copies of an application that is not colocated.",
-        autocompletion=complete_address,
-    ),
-]
-AnyOption = Annotated[
-    str | None,
-    typer.Option(
-        "--any",
-        metavar="PATTERN",
-        show_default=False,
-        help="Instead of NAME: the first process whose 'group:name' matches this regular "
-        "expression, and that is down and can start.",
-    ),
-]
-StartAllOption = Annotated[
-    bool,
-    typer.Option("--all", help="Instead of NAME: all applications that have a start_sequence."),
-]
-StopAllOption = Annotated[
-    bool, typer.Option("--all", help="Instead of NAME: all applications in the rules.")
-]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
-NoWaitOption = Annotated[
-    bool, typer.Option("--no-wait", help="Exit as soon as the request is accepted.")
-]
+name_argument = click.argument("name", metavar="NAME", help=NAME_HELP, shell_complete=complete_name)
+filter_argument = click.argument(
+    "names",
+    nargs=-1,
+    metavar="NAME",
+    help="Show only these programs, applications, processes or hosts.",
+    shell_complete=complete_any,
+)
+address_argument = click.argument(
+    "address",
+    metavar="HOST",
+    help="The name of a host, as shown by 'supvisors status'.",
+    shell_complete=complete_address,
+)
+address_option = click.option(
+    "--host",
+    "--address",
+    "address",
+    metavar="HOST",
+    help="Act only on the copy on this host.",
+    callback=_not_empty,
+    shell_complete=complete_address,
+)
+keep_option = click.option(
+    "--keep",
+    metavar="HOST",
+    help="Keep the named program's copy on this host, and stop its other copies. "
+    "'*' spreads the copies of an application that is not colocated.",
+    shell_complete=complete_address,
+)
+any_option = click.option(
+    "--any",
+    "pattern",
+    metavar="PATTERN",
+    help="Instead of NAME: the first process whose 'group:name' matches this regular "
+    "expression, and that is down and can start.",
+)
+start_all_option = click.option(
+    "--all",
+    "is_all",
+    is_flag=True,
+    help="Instead of NAME: all applications that have a start_sequence.",
+)
+stop_all_option = click.option(
+    "--all", "is_all", is_flag=True, help="Instead of NAME: all applications in the rules."
+)
+json_option = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+no_wait_option = click.option(
+    "--no-wait", is_flag=True, help="Exit as soon as the request is accepted."
+)

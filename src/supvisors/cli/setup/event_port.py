@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
-import typer
+import click
 
 from supvisors.cli.errors import print_notice
+from supvisors.cli.parsing import PATH
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.section import configured_settings
 from supvisors.cli.setup.supervisor_errors import as_problems
@@ -14,39 +13,31 @@ from supvisors.client import Curve, conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import OPTIONS, ConfigError, Option
 
-HostOption = Annotated[
-    str,
-    typer.Option(
-        "--connect", "--host", metavar="MACHINE", help="The machine whose event port is read."
-    ),
-]
-PortOption = Annotated[
-    int | None,
-    typer.Option(metavar="P", min=1, max=65535, help="Event port. Defaults to event_port in CONF."),
-]
-ServerKeyOption = Annotated[
-    str | None,
-    typer.Option(
-        metavar="K",
-        help=(
-            "Public key of the publishing host, as printed by 'supvisors keys show' on that host. "
-            "Requires --key."
-        ),
-    ),
-]
-KeyOption = Annotated[
-    str | None,
-    typer.Option(
-        metavar="FILE",
-        help=(
-            "File with this client's secret key, for connecting to the event_host of another "
-            "host. Create it with 'supvisors keys client make'."
-        ),
-    ),
-]
-SecondsOption = Annotated[
-    float | None, typer.Option(metavar="S", min=0, help="Exit after S seconds.")
-]
+host_option = click.option(
+    "--connect", "--host", "host", metavar="MACHINE", help="The machine whose event port is read."
+)
+port_option = click.option(
+    "--port",
+    type=click.IntRange(min=1, max=65535),
+    metavar="P",
+    help="Event port. Defaults to event_port in CONF.",
+)
+server_key_option = click.option(
+    "--server-key",
+    metavar="K",
+    help="Public key of the publishing host, as printed by 'supvisors keys show' on that host. "
+    "Requires --key.",
+)
+key_option = click.option(
+    "--key",
+    type=PATH,
+    metavar="FILE",
+    help="File with this client's secret key, for connecting to the event_host of another "
+    "host. Create it with 'supvisors keys client make'.",
+)
+seconds_option = click.option(
+    "--seconds", type=click.FloatRange(min=0), metavar="S", help="Exit after S seconds."
+)
 
 
 def configured_event_port(conf: str | None) -> int:

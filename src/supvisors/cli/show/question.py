@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated
 
-import typer
+import click
 
 from supvisors.client.errors import CommandError
 
-YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
-DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")]
+yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
+dry_run_option = click.option("--dry-run", is_flag=True, help="Only show what would change.")
 
 
 def ask_user(description: str) -> None:
@@ -18,9 +17,9 @@ def ask_user(description: str) -> None:
 
     Raises:
         CommandError: the user declined.
-        typer.BadParameter: standard input is not a terminal.
+        click.BadParameter: standard input is not a terminal.
     """
     if not sys.stdin.isatty():
-        raise typer.BadParameter("cannot ask for confirmation without a terminal. Hint: pass --yes")
-    if not typer.confirm(f"{description} Continue?"):
+        raise click.BadParameter("cannot ask for confirmation without a terminal. Hint: pass --yes")
+    if not click.confirm(f"{description} Continue?"):
         raise CommandError("cancelled; nothing was changed")

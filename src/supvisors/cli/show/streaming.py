@@ -13,9 +13,9 @@ import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import datetime, timedelta
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 
 from supvisors.cli.errors import SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
@@ -25,31 +25,32 @@ from supvisors.client import EventStream
 _UNITS: Final = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days"}
 _DURATION: Final = re.compile(r"(\d{1,9})([smhd])")
 
-SinceOption = Annotated[
-    str | None,
-    typer.Option(
-        metavar="TIME",
-        help="Show the stored process events since this time, and exit. Give a duration "
-        "(90s, 30m, 2h, 7d) or a date (2026-01-31T12:00).",
-    ),
-]
-ApplicationOption = Annotated[
-    list[str] | None,
-    typer.Option(metavar="NAME", help="Show only this application. Can be repeated."),
-]
-ProcessOption = Annotated[
-    list[str] | None,
-    typer.Option(
-        metavar="NAME",
-        help="Show only this program, process ('group:name') or group. Can be repeated.",
-    ),
-]
-AddressOption = Annotated[
-    list[str] | None,
-    typer.Option(
-        "--host", "--address", metavar="HOST", help="Show only the named host. Can be repeated."
-    ),
-]
+since_option = click.option(
+    "--since",
+    metavar="TIME",
+    help="Show the stored process events since this time, and exit. Give a duration "
+    "(90s, 30m, 2h, 7d) or a date (2026-01-31T12:00).",
+)
+application_option = click.option(
+    "--application",
+    multiple=True,
+    metavar="NAME",
+    help="Show only this application. Can be repeated.",
+)
+process_option = click.option(
+    "--process",
+    multiple=True,
+    metavar="NAME",
+    help="Show only this program, process ('group:name') or group. Can be repeated.",
+)
+address_option = click.option(
+    "--host",
+    "--address",
+    "address",
+    multiple=True,
+    metavar="HOST",
+    help="Show only the named host. Can be repeated.",
+)
 
 
 def as_duration(text: str) -> timedelta | None:
@@ -62,14 +63,14 @@ def as_since(text: str) -> datetime | timedelta:
     """Parse the value of `--since`: a duration or an ISO 8601 date.
 
     Raises:
-        typer.BadParameter: the text is neither.
+        click.BadParameter: the text is neither.
     """
     if (duration := as_duration(text)) is not None:
         return duration
     try:
         return datetime.fromisoformat(text)
     except ValueError:
-        raise typer.BadParameter(
+        raise click.BadParameter(
             f"{text!r} is not a valid time. Use 90s, 30m, 2h, 7d or a date like 2026-01-31T12:00"
         ) from None
 
