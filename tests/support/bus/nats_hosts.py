@@ -121,5 +121,5 @@ class NatsHosts(LoopDriver):
         for host in self._agents:
             assert isinstance(host, NatsHost)
             self.run(host.engine.close)
-            assert host.logged("critical") == []
+            assert not [line for line in host.log.lines if line.startswith("critical ")]
         super().close()

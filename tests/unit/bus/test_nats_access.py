@@ -321,7 +321,8 @@ def test_host_can_authenticate_with_a_client_certificate(
         return {"cert": cert, "key": key}
 
     authority = made("ca", "-addext", "keyUsage=keyCertSign")
-    signed = ("-CA", authority["cert"], "-CAkey", authority["key"])
+    signed: tuple[str, ...] = ("-CA", authority["cert"], "-CAkey", authority["key"])
+    signed += ("-addext", "basicConstraints=CA:FALSE")
     ca = authority["cert"]
     server = made("server", *signed, "-addext", "subjectAltName=IP:127.0.0.1")
     tls = {"cert_file": server["cert"], "key_file": server["key"], "ca_file": ca}

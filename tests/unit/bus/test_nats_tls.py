@@ -78,6 +78,23 @@ def test_an_untrusted_server_is_reported_until_its_ca_is_added(
     hosts.until(lambda: host.engine.server)
 
 
+def test_a_ca_without_key_usage_is_reported_until_it_is_issued_again(
+    hosts: NatsHosts, nats_servers: NatsServers
+) -> None:
+    def issue_ca(options: str) -> None:
+        command = f'openssl req -x509 -key ca.key -subj "/CN=plant7 NATS CA" -out ca.pem {options}'
+        subprocess.run(command, shell=True, cwd=authority.directory, check=True)
+
+    authority = use_tls(nats_servers)
+    nats_servers.start()
+    issue_ca("")
+    host = hosts.start("m", nats_servers.urls, ca=authority.ca)
+    assert_reported(hosts, host, "does not follow RFC 5280", "keyUsage=critical,keyCertSign")
+    assert "key usage extension" in host.shown("RFC 5280")[0]
+    issue_ca("-addext keyUsage=critical,keyCertSign")
+    hosts.until(lambda: host.engine.server)
+
+
 def test_a_certificate_for_another_name_is_reported(
     hosts: NatsHosts, nats_servers: NatsServers
 ) -> None:

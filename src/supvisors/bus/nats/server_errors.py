@@ -47,6 +47,8 @@ _EXPLANATIONS: Final = {
 _NOT_YET_VALID: Final = 9
 _EXPIRED: Final = 10
 _OTHER_NAME: Final = (62, 64)
+#: The violations of RFC 5280 that only a strict check rejects, as Python's does since 3.13.
+_MALFORMED: Final = (78, *range(80, 95))
 _CLOSED: Final = "the server closed the connection"
 _CLOSED_AT_CERTIFICATE: Final = (
     f"{_CLOSED}, probably because it rejected this host's certificate. Hint: check that "
@@ -81,6 +83,13 @@ def _why_certificate_is_invalid(error: ssl.SSLCertVerificationError) -> str:
             f"the server's TLS certificate is for another name ({error.verify_message}). Hint: use "
             "the certificate's name in the 'cluster' option, or add this name to the "
             "certificate's subjectAltName"
+        )
+    if error.verify_code in _MALFORMED:
+        return (
+            "the server's TLS certificate or the certificate of its CA does not follow RFC 5280 "
+            f"({error.verify_message}). Hint: issue it again; a CA needs "
+            "basicConstraints=critical,CA:TRUE and keyUsage=critical,keyCertSign, and a server "
+            "needs CA:FALSE and an authorityKeyIdentifier"
         )
     return (
         f"the server requires TLS, and its certificate is not trusted ({error.verify_message}). "
