@@ -17,13 +17,14 @@ from multiprocessing import forkserver
 from multiprocessing.connection import wait
 from pathlib import Path
 
+import pytest
+
 from supvisors.cli.command_table import COMMANDS
 
 _FORK_SERVER = multiprocessing.get_context("forkserver")
 _FORK_SERVER.set_forkserver_preload(
     [
         __name__,
-        "pytest",  # multiprocessing loads the parent's main script in every child
         "supervisor.supervisorctl",
         "supvisors.cli.application",
         *(f"supvisors.cli.{row.module}" for row in COMMANDS.values()),
@@ -79,6 +80,11 @@ def run_forked(
         return subprocess.CompletedProcess(
             argv, status, streams[1].read_text(), streams[2].read_text()
         )
+
+
+def run_pytest() -> None:
+    """Run pytest as a target of `run_forked`, without changing the cache of the outer run."""
+    sys.exit(pytest.main(["-p", "no:cacheprovider", *sys.argv[1:]]))
 
 
 def _child(

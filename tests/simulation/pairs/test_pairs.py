@@ -8,7 +8,7 @@ from tests.simulation.pairs.cells import CELLS, Cell, run_cells
 from tests.simulation.pairs.exceptions import EXCUSES, unexcused
 from tests.simulation.pairs.table import CONDITIONS, FAILOVERS
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.forks]
 
 
 @pytest.mark.parametrize("condition", CONDITIONS)

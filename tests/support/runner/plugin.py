@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.forked import start_fork_server
+from tests.support.forked import run_forked, run_pytest, start_fork_server
 from tests.support.runner import results
 from tests.support.runner.recorded import divide, recorded_durations_s
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS, is_available, is_ci
@@ -53,6 +53,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
     options.addoption(
+        "--in-place",
+        action="store_true",
+        help="run the tests that are marked `forks` in this process, for example to debug them",
+    )
+    options.addoption(
         "--rewrite",
         action="store_true",
         help="record the expected results of the stories or the golden cases again",
@@ -65,6 +70,7 @@ def pytest_configure(config: pytest.Config) -> None:
         "long(target): runs only in this make target, not in `make test-all`",
         "also_in(target): runs in this make target too, which makes the test longer",
         "timers(values): shortens timers of the product, except in `make live-long`",
+        "forks: calls os.fork(), so it runs in a process of its own that has no other threads",
         "saturates: uses all CPU time that it gets, so a long target runs it after the timed tests",
     ):
         config.addinivalue_line("markers", marker)
@@ -168,6 +174,24 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if is_ci() and any(REQUIREMENTS[name].required_in_ci for name in missing):
         pytest.fail(f"cannot be skipped because CI is set; {message}", pytrace=False)
     pytest.skip(message)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
+    """Run a test that is marked `forks` in a new pytest, which the fork server starts.
+
+    Every xdist worker has a second thread, and earlier tests may have left more. A child of such a
+    process deadlocks if one of them held a lock during the fork.
+    """
+    config = pyfuncitem.config
+    if config.option.in_place or not pyfuncitem.get_closest_marker("forks"):
+        return None
+    timeout_s = float(config.option.timeout or config.getini("timeout"))
+    command = ["pytest", "--in-place", "--quiet", f"--timeout={timeout_s}", pyfuncitem.nodeid]
+    done = run_forked(run_pytest, command, timeout_s=timeout_s, cwd=ROOT)
+    if done.returncode:
+        pytest.fail(done.stdout + done.stderr, pytrace=False)
+    return True
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -23,6 +23,8 @@ from supvisors.plugin.control.fitness import PERIOD_S, Fitness
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.runs.tracker import RunTracker
 
+pytestmark = [pytest.mark.slow, pytest.mark.forks]
+
 
 class Host:
     """The group `shop`, with the init job `mount` and the program `web`."""

@@ -96,6 +96,7 @@ def test_a_file_of_another_user_is_ignored(tmp_path: Path, logger: Any) -> None:
     assert files_in(tmp_path, logger, NOBODY.pw_uid).instructions().programs[0].arguments == "-x"
 
 
+@pytest.mark.forks
 def test_marker_of_an_orderly_shutdown_is_valid_for_one_start(tmp_path: Path, logger: Any) -> None:
     event_marker.mark_open(str(tmp_path))
     event_marker.mark_complete(str(tmp_path))
@@ -103,17 +104,20 @@ def test_marker_of_an_orderly_shutdown_is_valid_for_one_start(tmp_path: Path, lo
     assert not files_in(tmp_path, logger).open_event_marker()
 
 
+@pytest.mark.forks
 def test_no_events_count_as_lost_at_a_first_start(tmp_path: Path, logger: Any) -> None:
     assert files_in(tmp_path / "new", logger).open_event_marker()
     (tmp_path / "empty").mkdir(mode=0o700)
     assert files_in(tmp_path / "empty", logger).open_event_marker()
 
 
+@pytest.mark.forks
 def test_events_count_as_lost_without_a_usable_state_dir(logger: Any) -> None:
     assert not files_in("none", logger).open_event_marker()
     assert not files_in("/dev/null", logger).open_event_marker()
 
 
+@pytest.mark.forks
 def test_supervisord_starts_and_announces_a_loss_if_the_disk_of_the_marker_hangs(
     tmp_path: Path, logger: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
