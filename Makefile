@@ -1,6 +1,6 @@
 # Run `make help` for a list of the targets.
 
-PYTHON ?= python3
+PYTHON ?= python$(file < .python-version)
 export PYTHON
 # The package is built for the Python that Debian's supervisord runs on.
 DEBIAN_PYTHON := /usr/bin/python3
@@ -16,7 +16,9 @@ unexport PYTHONDONTWRITEBYTECODE
 BIN := .venv/bin
 RUN := .venv/.ready-to-run
 DEV := .venv/.ready-to-develop
+OLDEST_SUPERVISOR := 4.2.5
 VENV_4_2 := build/venv-supervisor-4.2
+VENV_DEBIAN := build/venv-debian
 SETUP := tools/setup.sh
 # Maven's download cache, and the expected checksums of the downloads.
 # Maven ignores $HOME, which GitHub changes in a container.
@@ -27,7 +29,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-debian-python test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -50,7 +52,7 @@ check: lint  ## run lint and the fast tests, which start no supervisord (90 seco
 test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
 	@$(TEST) --suite main $(ARGS)
 
-test-all: setup  ## run all tests that CI runs (15 to 40 minutes), or some: ARGS="tests/integration -k reload"
+test-all: setup  ## run both suites of tests (15 to 40 minutes), or some: ARGS="tests/integration -k reload"
 	@$(TEST) $(ARGS)
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
@@ -91,8 +93,13 @@ record-durations:  ## save the times of the last complete test-extra, which orde
 	  > build/durations.txt
 	LC_ALL=C sort -k 2 build/durations.txt > tests/support/runner/durations.txt
 
+test-debian-python: $(VENV_DEBIAN)/.ready  ## run the plugin's tests and a failover on Debian's Python, with Supervisor 4.2.5
+	@SUPVISORS_EXPECTED_SUPERVISOR=$(OLDEST_SUPERVISOR) $(VENV_DEBIAN)/bin/python -m tests.support.runner \
+	  --logs build/test-logs/debian-python $(or $(ARGS),tests/unit/plugin tests/integration/plugin \
+	    tests/integration/setup/test_python_builds.py tests/integration/failover/test_failover_rule.py)
+
 test-supervisor-4.2: $(VENV_4_2)/.ready setup  ## run the tests with real supervisords on Supervisor 4.2.5
-	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.support.runner \
+	@SUPVISORS_EXPECTED_SUPERVISOR=$(OLDEST_SUPERVISOR) $(VENV_4_2)/bin/python -m tests.support.runner \
 	  --logs build/test-logs/supervisor-4.2 --shard $(SHARD) \
 	  $(or $(ARGS),tests/unit/plugin tests/unit/cli tests/unit/supervisorctl tests/integration \
 	    --ignore tests/integration/clients --ignore tests/integration/ui)
@@ -121,8 +128,8 @@ drill-ansible: setup-drill  ## manage the example's shop with Ansible's supervis
 	@sh $(SETUP) ansible
 	@$(BIN)/python -m tests.release.drill.playbooks
 
-smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
-	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)
+smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.11 3.15"
+	@sh tools/smoke_conda.sh $(or $(VERSIONS),$(file < .python-version))
 
 coverage: setup  ## run the tests with branch coverage, including subprocesses: ARGS="--suite main"
 	@rm -rf build/coverage
@@ -155,7 +162,7 @@ chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECOND
 	@sh $(SETUP) net
 	$(BIN)/python -m tests.stress.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
 
-chaos-operator: $(DEV) setup-net setup-package  ## let a random operator work on the README's example (needs root): ACTIONS=150 SEED=1
+chaos-operator: $(VENV_DEBIAN)/.ready setup-net setup-package  ## let a random operator work on the README's example (needs root): ACTIONS=150 SEED=1
 	$(BIN)/python -m tests.stress.chaos --actions $(or $(ACTIONS),150) --seed $(or $(SEED),1) $(ARGS)
 
 model:  ## model-check the replication of the table and the self-fencing permits (needs spin and a C compiler)
@@ -173,7 +180,7 @@ bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare 
 thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers: launches and failovers (seven minutes on a fast machine)
 	$(BIN)/python bench/thousand.py $(ARGS)
 
-dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 17 and Maven)
+dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 25 and Maven 3.10)
 	@sh $(SETUP) java
 	@sh tools/build_dist.sh $(abspath $(BIN))/python $(DEBIAN_PYTHON)
 	@cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS) || { rm -r $(CURDIR)/dist; exit 1; }
@@ -202,7 +209,7 @@ lint-workflows:  ## check the GitHub Actions workflows; uses actionlint from the
 	$(or $(shell command -v actionlint),go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12)
 
 MAIN_TOOLS := python cpp java ui top
-EXTRA_TOOLS := sanitizers go http net nats redis postgresql supervisor notify package
+EXTRA_TOOLS := sanitizers go http net nats redis postgresql supervisor notify package debian-python
 
 setup:  ## install the tools of test-all, as far as your permissions allow
 	@$(MAKE) --no-print-directory --jobs=4 $(addprefix setup-,$(MAIN_TOOLS) $(EXTRA_TOOLS))
@@ -217,6 +224,10 @@ setup-%:
 # Compile the tests once here. Otherwise, in a fresh clone, every pytest worker would do it.
 setup-python: $(DEV)
 	@test -d tests/integration/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
+
+# The private Debian hosts of the guides' tests take their libraries from this environment.
+setup-debian-python: $(DEV)
+	@$(MAKE) --silent $(VENV_DEBIAN)/.ready || true
 
 setup-http setup-supervisor setup-zmq41: $(DEV)
 
@@ -233,7 +244,7 @@ setup-sanitizers: setup-cpp
 	@sh $(SETUP) sanitizers && $(BIN)/python -m tests.support.client.builds sanitized 2>/dev/null || true
 
 # Install once, and again when a prerequisite changes. The development set-up includes the other.
-$(RUN): pyproject.toml $(SETUP)
+$(RUN): .python-version pyproject.toml $(SETUP)
 	@sh $(SETUP) run
 	@touch $@
 
@@ -242,6 +253,10 @@ $(VENV_4_2)/.ready: $(DEV)
 	@PYTHON=$(BIN)/python sh $(SETUP) dev-4.2 $(VENV_4_2)
 	@touch $@
 
-$(DEV): pyproject.toml $(SETUP)
+$(VENV_DEBIAN)/.ready: $(DEV)
+	@PYTHON=$(DEBIAN_PYTHON) sh $(SETUP) debian-python $(VENV_DEBIAN)
+	@touch $@
+
+$(DEV): .python-version pyproject.toml $(SETUP)
 	@sh $(SETUP) dev
 	@touch $(RUN) $@

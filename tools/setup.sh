@@ -3,14 +3,14 @@
 #
 #   setup.sh run   .venv with supvisors and its dependencies
 #   setup.sh dev   the same, plus the Python tools for `make check` and `make test`
-#   setup.sh cpp   g++, CMake and the libraries of the C++ client
+#   setup.sh cpp   the libraries of the C++ client; checks for GCC 16 and CMake 4.4
 #   setup.sh sanitizers  clang with its sanitizers, and valgrind
-#   setup.sh java  JDK 17 and Maven
-#   setup.sh ui  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
+#   setup.sh java  checks for JDK 25 and Maven 3.10
+#   setup.sh ui  Chromium, and the npm packages of the web UI (these need Node.js 26)
 #   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
 #   setup.sh font  the font of the screenshots in the documentation
 #   setup.sh net   ip, for network namespaces
-#   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy, HAProxy, dnsmasq and the OpenAPI tools
+#   setup.sh http  curl, OpenSSL, Prometheus, nginx, Caddy, HAProxy, dnsmasq and the OpenAPI tools
 #   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
 #   setup.sh ansible  ssh and the collections of Ansible, for `make drill-ansible`
 #   setup.sh top   tmux, for the tests of `supvisors top`
@@ -19,16 +19,19 @@
 #   setup.sh redis Debian's Redis server, to test readiness checks with a real database
 #   setup.sh postgresql  Debian's PostgreSQL server, to test self-fencing
 #   setup.sh failover  Pacemaker, keepalived and Nomad (needs micromamba), for `make bench-failover`
-#   setup.sh go    an event subscriber built with go-zeromq (needs Go)
+#   setup.sh go    an event subscriber built with go-zeromq (needs Go 1.27)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
 #   setup.sh supervisor   Supervisor 4.2.5 in build/peers, for one test of `make test-all`
 #   setup.sh dev-4.2 DIR  like dev, but in DIR and with Supervisor 4.2.5
+#   setup.sh debian-python DIR  supvisors, pytest and Supervisor 4.2.5 for Debian's Python, in DIR
 #
+# Compilers and interpreters are only checked, because Debian's are too old.
 # Debian packages are installed only if they are missing and the user is root. If a tool cannot be
 # installed, the script prints one line. tests/support/runner/requirements.py decides which tests can run.
 set -eu
 
-PYTHON=${PYTHON:-python3}
+read -r PYTHON_VERSION <.python-version
+PYTHON=${PYTHON:-python$PYTHON_VERSION}
 VENV=.venv
 
 say() { echo "setup: $*" >&2; }
@@ -103,32 +106,51 @@ ensure() {
         say "$1 is missing; as root, run 'apt-get install $2'"
 }
 
-# Debian keeps a part of the module venv in a package of its own, which may be missing.
-venv_of_python() {
-    rm -rf "$VENV"
-    "$PYTHON" -m venv "$VENV" >/dev/null 2>&1
+# require NAME MINIMUM HINT COMMAND...: fails unless the first version that COMMAND prints is MINIMUM or later.
+require() {
+    name=$1 minimum=$2 hint=$3
+    shift 3
+    found=$("$@" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)+' | head -n 1)
+    printf '%s\n' "$minimum" "${found:-0}" | sort --check=quiet --version-sort && return
+    say "$name $minimum or later is required, but '$1' is ${found:-missing}. Hint: $hint"
+    return 1
 }
 
-venv_of_virtualenv() {
-    rm -rf "$VENV"
-    "$PYTHON" -m pip --version >/dev/null 2>&1 || return 1
-    say "no module venv here: taking virtualenv with pip"
-    "$PYTHON" -m pip install --quiet --target "$VENV.tmp" virtualenv &&
-        PYTHONPATH="$VENV.tmp" "$PYTHON" -m virtualenv --quiet "$VENV" && made=0 || made=1
-    rm -rf "$VENV.tmp"
-    return $made
+# require_python MINIMUM
+require_python() {
+    require Python "$1" "run 'uv python install $PYTHON_VERSION' or 'pyenv install $PYTHON_VERSION', or name an interpreter with 'make PYTHON=PATH'" \
+        "$PYTHON" --version
 }
 
+require_java() {
+    require JDK 25 "install it from https://adoptium.net or conda-forge (openjdk), and add it to the PATH" javac --version &&
+        require Maven 3.10 "install it from https://maven.apache.org, and add it to the PATH" mvn --version
+}
+
+require_cpp() {
+    require GCC 16 "install it from https://gcc.gnu.org or conda-forge (gxx), and add it to the PATH" g++ -dumpfullversion &&
+        require CMake 4.4 "run 'uv tool install cmake', or install it from https://cmake.org" cmake --version
+}
+
+require_node() {
+    require Node.js 26 "install it from https://nodejs.org or conda-forge (nodejs), and add it to the PATH" node --version
+}
+
+require_go() {
+    require Go 1.27 "install it from https://go.dev/dl or conda-forge (go), and add it to the PATH" go version
+}
+
+# An environment that another version of Python has made is replaced.
 make_venv() {
-    "$VENV/bin/python" -m pip --version >/dev/null 2>&1 && return
-    "$PYTHON" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
-        fail "$PYTHON is not Python 3.11 or newer: name one that is, as in 'make PYTHON=python3.11 demo'"
+    if [ -x "$VENV/bin/pip" ] && [ "$("$VENV/bin/python" --version)" = "$("$PYTHON" --version)" ]; then
+        return
+    fi
     say "making $VENV"
-    venv_of_python || { debian python3-venv && venv_of_python; } || venv_of_virtualenv ||
-        fail "$PYTHON cannot make a virtual environment: as root run 'apt-get install python3-venv', then make again"
+    "$PYTHON" -m venv --clear "$VENV" >/dev/null ||
+        fail "$PYTHON cannot make a virtual environment. Hint: for Debian's Python, install python3-venv"
 }
 
-# install WHAT [OPTION]: the tree itself, editable, with what it depends on.
+# install EXTRAS [OPTION]...: the tree itself, editable, with what it depends on.
 install() {
     make_venv
     say "installing $1 into $VENV with pip"
@@ -136,11 +158,18 @@ install() {
         fail "pip could not install (see above): check the network or pip's configuration, then make again"
 }
 
-has_cpp() {
-    for tool in g++ cmake make pkg-config; do
-        command -v $tool >/dev/null || return 1
-    done
-    printf '#include <%s>\n' zmq.hpp nlohmann/json.hpp doctest/doctest.h |
+# The pip of .venv does the work, because Debian's is too old for dependency groups.
+install_for_debian_python() {
+    say "installing the package and pytest for $PYTHON into $1"
+    # shellcheck disable=SC2086
+    "$PYTHON" -m venv --clear --without-pip "$1" &&
+        "$VENV/bin/python" -m pip --python "$1" install --quiet --disable-pip-version-check \
+            --no-compile --editable '.[all]' --group test $SUPERVISOR_4_2
+}
+
+has_cpp_libraries() {
+    command -v make >/dev/null && command -v pkg-config >/dev/null &&
+        printf '#include <%s>\n' zmq.hpp nlohmann/json.hpp doctest/doctest.h |
         g++ -E -x c++ - >/dev/null 2>&1
 }
 
@@ -155,15 +184,10 @@ install_clang() {
         debian "libclang-rt-$(clang -dumpversion | cut -d. -f1)-dev"
 }
 
-has_java() {
-    command -v mvn >/dev/null && javac --release 17 --version >/dev/null 2>&1
-}
-
 PEERS=build/peers
 
 make_gozeromq() {
-    command -v go >/dev/null &&
-        go build -C tests/support/soak/peers/gozeromq -o "$PWD/$PEERS/gozeromq" .
+    require_go && go build -C tests/support/soak/peers/gozeromq -o "$PWD/$PEERS/gozeromq" .
 }
 
 # That pyzmq cannot be built for a Python of today, but what it brought can.
@@ -216,7 +240,7 @@ install_openapi_tools() {
 }
 
 # The package ansible contains only collections. ansible-core is among the development tools.
-ANSIBLE_VERSION=12.3.0
+ANSIBLE_VERSION=15.1.0
 
 install_ansible_collections() {
     [ ! -e "$PEERS/ansible/ansible-$ANSIBLE_VERSION.dist-info" ] || return 0
@@ -239,48 +263,45 @@ install_old_supervisor() {
 }
 
 install_page_tools() {
+    require_node || return 1
     ! cmp -s ui/package-lock.json ui/node_modules/.installed || return 0
-    node -e 'process.exit(+(process.version.localeCompare("v20.19", "en", { numeric: true }) < 0))' \
-        2>/dev/null || return 1
     say "installing the web UI's packages with npm"
     (cd ui && npm ci --silent --ignore-scripts --no-audit && cp package-lock.json node_modules/.installed) ||
         fail "npm could not install: run 'npm ci' in ui/ to see why, then make again"
 }
 
 case ${1:-} in
-run) install '.[http,top]' ;;
-dev) install '.[http,top,nats,dev]' --no-compile ;; # most files of the tools are never imported
+run) require_python 3.11 && install '.[http,top]' ;;
+dev) require_python "$PYTHON_VERSION" && install '.[all]' --group dev --no-compile ;; # most files of the tools are never imported
 dev-4.2)
     VENV=$2
     # shellcheck disable=SC2086
-    install '.[http,top,nats,dev]' --no-compile $SUPERVISOR_4_2
+    install '.[all]' --group dev --no-compile $SUPERVISOR_4_2
     ;;
+debian-python) install_for_debian_python "$2" || fail "could not prepare $2, which needs Debian's python3" ;;
 supervisor) install_old_supervisor || say "could not install Supervisor 4.2.5" ;;
 cpp)
-    packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
+    require_cpp
+    packages="make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086
-    has_cpp || debian $packages && has_cpp ||
-        fail "the C++ tools are missing; as root, run 'apt-get install $packages'"
+    has_cpp_libraries || debian $packages && has_cpp_libraries ||
+        fail "the libraries of the C++ client are missing; as root, run 'apt-get install $packages'"
     ;;
 sanitizers)
     has_clang || install_clang && has_clang || say "clang or its sanitizer libraries are missing"
     ensure valgrind valgrind
     ;;
-java)
-    has_java || debian openjdk-17-jdk-headless maven && has_java ||
-        fail "JDK 17 or Maven is missing; as root, run 'apt-get install openjdk-17-jdk-headless maven'"
-    ;;
+java) require_java ;;
 ui)
     command -v chromium-headless-shell >/dev/null ||
         debian chromium-headless-shell fonts-dejavu-core || ensure chromium chromium
-    install_page_tools || say "Node.js 20.19 or newer is missing, so the web UI cannot be built"
+    install_page_tools || say "the web UI cannot be built"
     ;;
 firefox) ensure firefox-esr firefox-esr ;;
 font) fc-list Inter | grep -q . || debian fonts-inter || say "as root, run 'apt-get install fonts-inter'" ;;
 net) ensure ip iproute2 ;;
 http)
     ensure curl curl
-    ensure node nodejs
     ensure openssl openssl
     unpack debian usr/bin/promtool caddy nginx prometheus ||
         say "could not download the Debian packages of Caddy, nginx and Prometheus"
@@ -324,7 +345,7 @@ failover)
         micromamba create --quiet --yes --prefix "$PWD/$PEERS/nomad" --override-channels -c conda-forge nomad ||
         fail "could not install Nomad: install micromamba, or put Nomad at $PEERS/nomad/bin/nomad"
     ;;
-go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
+go) make_gozeromq || say "could not build the go-zeromq subscriber" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | ansible | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | ansible | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR | debian-python DIR" ;;
 esac

@@ -2,7 +2,7 @@
 # Runs tests/integration/setup/test_python_builds.py on Python builds from conda-forge. These are compiled against
 # an old C library, so their standard library lacks names that Debian's Python has.
 #
-#   smoke_conda.sh VERSION...    a version is a number such as 3.12, or "newest"
+#   smoke_conda.sh VERSION...    a version is a number such as 3.15, or "newest"
 #
 # The environments stay in build/conda/. Delete that directory to pick up newer releases.
 set -eu
@@ -11,9 +11,6 @@ if ! command -v micromamba >/dev/null; then
     echo "smoke-conda: micromamba is not on the PATH; install it and run make again" >&2
     exit 1
 fi
-
-# The test tools have the versions that pyproject.toml pins.
-tools=$(grep -oE '(pytest(-timeout|-xdist)?|hypothesis)==[0-9.]+' pyproject.toml)
 
 smoke() {
     prefix=$PWD/build/conda/$1
@@ -24,9 +21,8 @@ smoke() {
             --override-channels --channel conda-forge "$package" pip || return 1
     fi
     "$prefix/bin/python" -VV
-    # shellcheck disable=SC2086
     "$prefix/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
-        --root-user-action=ignore --editable '.[all]' $tools &&
+        --root-user-action=ignore --editable '.[all]' --group test &&
         "$prefix/bin/python" -m pytest -q tests/integration/setup/test_python_builds.py
 }
 

@@ -23,11 +23,10 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: python:3.11-bookworm
+    container: python:3.15-bookworm
     steps:
       - uses: actions/checkout@v5
-      # `make dist` reads the date of the last commit, and the checkout belongs to another user.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       - name: Compare the tag with the version
         run: |
           version=$(PYTHONPATH=src python3 -Bc 'import supvisors; print(supvisors.__version__)')

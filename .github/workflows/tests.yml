@@ -25,63 +25,40 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - run: make --keep-going lint docs lint-workflows
 
   test:
-    name: test (${{ matrix.python }})
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+    timeout-minutes: 30
     container:
-      image: python:${{ matrix.python }}-bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - run: make test
+      - uses: ./.github/actions/toolchains
+      - run: make test test-debian-python
 
   # The shards take about the same time, according to tests/support/runner/durations.txt.
   test-extra:
-    name: test-extra (${{ matrix.python }}, ${{ matrix.shard }})
+    name: test-extra (${{ matrix.shard }})
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
         shard: ["1/3", "2/3", "3/3"]
     container:
-      image: python:${{ matrix.python }}-bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      # The checkout belongs to another user, and `go build` calls git.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
+      - uses: ./.github/actions/toolchains
       - run: make test-extra SHARD=${{ matrix.shard }}
-        env:
-          # The private Debian hosts use the libraries of .venv, so they need the Python of Debian 12.
-          ARGS: >-
-            ${{ matrix.python != '3.11' && '--ignore=tests/integration/docs/test_debian_hosts.py
-            --ignore=tests/integration/docs/test_one_host.py
-            --ignore=tests/integration/docs/test_shop_guides.py' || '' }}
 
   supervisor-4-2:
     name: test-supervisor-4.2 (${{ matrix.shard }})
@@ -92,10 +69,11 @@ jobs:
       matrix:
         shard: ["1/2", "2/2"]
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
       - run: make test-supervisor-4.2 SHARD=${{ matrix.shard }}
 
   package:
@@ -103,11 +81,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      # `make dist` reads the date of the last commit, and the checkout belongs to another user.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/toolchains
       - run: make test-package

@@ -24,18 +24,11 @@ jobs:
       matrix:
         target: [live-long, soak]
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
+      - uses: ./.github/actions/toolchains
       - run: make ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
         if: failure()
@@ -48,11 +41,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       # For each failure, the log has the operator's commands, and a command that repeats the seed.
       - name: Run this week's seeds
         run: |
@@ -76,7 +69,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       # Each week has its own block of seeds. For each failure, the log has a command that replays it.
       - name: Simulate this week's seeds
         env:

@@ -1,5 +1,5 @@
 # One host of the cluster. Build it from the root of the repository, as compose.yaml does.
-FROM python:3.11-slim
+FROM python:3.15-slim
 
 COPY pyproject.toml README.md LICENSE /usr/src/supvisors/
 COPY src /usr/src/supvisors/src

@@ -115,5 +115,7 @@ def test_every_make_target_has_a_help_text() -> None:
 
 
 def test_tools_are_pinned() -> None:
-    tools = project()["project"]["optional-dependencies"]["dev"]
+    entries = [entry for group in project()["dependency-groups"].values() for entry in group]
+    tools = [entry for entry in entries if isinstance(entry, str)]  # not the included groups
+    assert tools
     assert [tool for tool in tools if "==" not in tool] == []

@@ -5,13 +5,13 @@ from __future__ import annotations
 import importlib.metadata
 import io
 import re
-import sysconfig
 import tarfile
 from collections.abc import Mapping
 from pathlib import Path
 
 from tests.support.debian.debian_root import debian_root
 from tests.support.debian.hosts import Host
+from tests.support.runner.requirements import DEBIAN_VENV
 from tests.support.tree import ROOT
 
 #: Links Supvisors to Debian's Supervisor as the package does, which would take a minute to build.
@@ -42,7 +42,7 @@ def checkout_with_libraries() -> bytes:
     """Return a tar archive of src/supvisors and its installed dependencies, except Supervisor."""
     locked = re.findall(r"^([\w-]+)==", (ROOT / "requirements.lock").read_text(), re.M)
     # With Supervisor 4.2, sys.path also has the copies of libraries that setuptools contains.
-    installed = sysconfig.get_path("purelib")
+    installed = str(next(DEBIAN_VENV.glob("lib/python3*/site-packages")))
     entries = {
         file.parts[0]
         for name in {*locked, "supvisors-ng"} - {"supervisor"}

@@ -13,7 +13,6 @@ import resource
 import shutil
 import socket
 import subprocess
-import sys
 import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -25,6 +24,8 @@ from tests.support.tree import ROOT
 PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
 OLD_SUPERVISOR = PEERS / "supervisor-4.2"
+#: The package and its libraries, installed for the Python of Debian.
+DEBIAN_VENV = ROOT / "build" / "venv-debian"
 AXE = ROOT / "ui/node_modules/axe-core/axe.min.js"
 
 #: The make targets that `@pytest.mark.long` can name, and the environment variable each one sets.
@@ -70,14 +71,14 @@ def _succeeds(*command: str, stdin: str = "") -> bool:
 
 
 def _has_java() -> bool:
-    return _programs("java", "mvn")() and _succeeds("javac", "--release", "17", "--version")
+    return _programs("java", "mvn")() and _succeeds("javac", "--release", "25", "--version")
 
 
 def _has_cpp() -> bool:
-    headers = ("zmq.hpp", "nlohmann/json.hpp", "doctest/doctest.h")
+    headers = ("print", "zmq.hpp", "nlohmann/json.hpp", "doctest/doctest.h")
     source = "".join(f"#include <{header}>\n" for header in headers)
     has_programs = _programs("cmake", "make", "pkg-config")()
-    return has_programs and _succeeds("g++", "-E", "-x", "c++", "-", stdin=source)
+    return has_programs and _succeeds("g++", "-std=c++23", "-E", "-x", "c++", "-", stdin=source)
 
 
 def _can_create_namespaces() -> bool:
@@ -114,14 +115,14 @@ def postgresql_directory() -> Path | None:
 
 def _is_debian_12() -> bool:
     release = platform.freedesktop_os_release().get("VERSION_CODENAME")
-    return (release, sys.version_info.minor) == ("bookworm", 11)
+    return release == "bookworm" and (DEBIAN_VENV / ".ready").exists()
 
 
 def _apt(packages: str) -> str:
     return f"sudo apt-get install {packages}"
 
 
-_NODE = "install Node.js 20.19 or newer with npm, then run 'make setup'"
+_NODE = "install Node.js 26 with npm, then run 'make setup'"
 
 REQUIREMENTS = {
     "root": Requirement(lambda: os.geteuid() == 0, "run the tests as root"),
@@ -137,10 +138,11 @@ REQUIREMENTS = {
     ),
     "ipv6": Requirement(socket.has_dualstack_ipv6, "enable IPv6", required_in_ci=False),
     "time-slices": Requirement(_has_time_slices, "use Linux 6.12 or newer", required_in_ci=False),
-    "java": Requirement(_has_java, _apt("openjdk-17-jdk-headless maven")),
+    "java": Requirement(_has_java, "install JDK 25 and Maven 3.10"),
     "cpp": Requirement(
         _has_cpp,
-        _apt("g++ cmake pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"),
+        "install GCC 16 and CMake 4.4, then "
+        + _apt("pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"),
     ),
     "clang": Requirement(_programs("clang++"), _apt("clang libclang-rt-dev")),
     "valgrind": Requirement(_programs("valgrind"), _apt("valgrind")),
@@ -156,7 +158,7 @@ REQUIREMENTS = {
     ),
     "dpkg": Requirement(_programs("dpkg"), "run the tests on Debian"),
     "mmdebstrap": Requirement(_programs("mmdebstrap"), _apt("mmdebstrap")),
-    "debian-12": Requirement(_is_debian_12, "run the tests on Debian 12 with Python 3.11"),
+    "debian-12": Requirement(_is_debian_12, "run the tests on Debian 12, after 'make setup'"),
     "micromamba": Requirement(_programs("micromamba"), "add micromamba to the PATH"),
     "user-namespaces": Requirement(
         lambda: _succeeds("unshare", "--user", "--map-root-user", "--net", "ip", "addr"),
@@ -166,7 +168,7 @@ REQUIREMENTS = {
     "systemd-notify": Requirement(_programs("systemd-notify"), _apt("systemd")),
     "curl": Requirement(_programs("curl"), _apt("curl")),
     "openssl": Requirement(_programs("openssl"), _apt("openssl")),
-    "node": Requirement(_programs("node"), _apt("nodejs")),
+    "node": Requirement(_programs("node"), _NODE),
     "nginx": Requirement(_programs("nginx"), _apt("nginx")),
     "haproxy": Requirement(_programs("haproxy"), _apt("haproxy")),
     "dnsmasq": Requirement(_programs("dnsmasq"), _apt("dnsmasq-base")),
@@ -182,13 +184,13 @@ REQUIREMENTS = {
     ),
     "nats-cli": Requirement(
         _programs("nats"),
-        "run 'go install github.com/nats-io/natscli/nats@v0.5.0', and add it to the PATH",
+        "run 'go install github.com/nats-io/natscli/nats@v0.5.1', and add it to the PATH",
         required_in_ci=False,
     ),
     "supervisor-4.2": Requirement(
         (OLD_SUPERVISOR / "supervisor/version.txt").exists, "run 'make setup'"
     ),
-    "go-zeromq": Requirement(_programs("gozeromq"), "install Go, then run 'make setup'"),
+    "go-zeromq": Requirement(_programs("gozeromq"), "install Go 1.27, then run 'make setup'"),
     "libzmq-4.1": Requirement(
         (PEERS / "libzmq41.so").exists, f"{_apt('g++')}, then run 'make soak'"
     ),

@@ -198,7 +198,7 @@ def test_check_passes_with_a_warning_if_supervisords_release_is_not_tested(
 
 
 def test_the_tested_releases_are_those_on_which_the_tests_run() -> None:
-    oldest = re.findall(r"SUPVISORS_EXPECTED_SUPERVISOR=(\S+)", (ROOT / "Makefile").read_text())
+    oldest = re.findall(r"OLDEST_SUPERVISOR := (\S+)", (ROOT / "Makefile").read_text())
     locked = re.findall(r"^supervisor==(\S+)", (ROOT / "requirements.lock").read_text(), re.M)
     assert (*oldest, *locked) == interpreter.TESTED_SUPERVISORS
 

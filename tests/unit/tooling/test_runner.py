@@ -8,7 +8,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -246,23 +245,52 @@ def test_each_test_is_in_one_suite_and_the_main_suite_covers_each_component() ->
     assert {file for file in files if file.is_relative_to(INTEGRATION)} == smoke_tests
 
 
-@pytest.mark.parametrize("failing", ["", "test", "test-extra", "lint"])
+@pytest.mark.parametrize("failing", ["", "test", "test-extra", "test-debian-python", "lint"])
 def test_ci_runs_each_target_once_and_ends_with_all_results(tmp_path: Path, failing: str) -> None:
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     (tmp_path / "Makefile").write_text(
-        "test: main\ntest-extra: extra\n"
-        f"test test-extra lint:\n\t@echo ran $@; test $@ != '{failing}'\n"
-        "main extra:\n\t@cd build/test-logs && mkdir $@ && echo summary $@ >$@/summary.txt\n"
+        "test: main\ntest-extra: extra\ntest-debian-python: debian-python\n"
+        f"test test-extra test-debian-python lint:\n\t@echo ran $@; test $@ != '{failing}'\n"
+        "main extra debian-python:\n"
+        "\t@cd build/test-logs && mkdir $@ && echo summary $@ >$@/summary.txt\n"
     )
     done = subprocess.run(tmp_path / ".ci/run", capture_output=True, text=True, check=False)
     assert done.returncode == bool(failing), done.stderr
     steps = re.findall(r"^(?:ran|summary) (.*)", done.stdout, re.M)
-    assert steps == ["test", "test-extra", "lint", *SUITES]
+    assert steps == ["test", "test-extra", "test-debian-python", "lint", *SUITES, "debian-python"]
 
 
-def test_workflow_covers_every_supported_python_version() -> None:
-    classifiers = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
-    workflow = (ROOT / ".github/workflows/tests.yml").read_text()
-    lists = re.findall(r"^ +python: \[(.*)\]$", workflow, re.M)
-    supported = re.findall(r":: (3\.\d+)", " ".join(classifiers))
-    assert [re.findall(r"3\.\d+", versions) for versions in lists] == [supported] * len(SUITES)
+def test_workflows_and_instructions_name_only_the_default_python() -> None:
+    files = [*ROOT.glob(".github/**/*.yml"), ROOT / "examples/compose/Dockerfile"]
+    text = "".join(file.read_text() for file in [*files, ROOT / "docs/install.md"])
+    named = re.findall(r"(?:python:|--python |python-version: .)(3\.\d+)", text)
+    assert set(named) == {(ROOT / ".python-version").read_text().strip()}
+
+
+@pytest.mark.parametrize(
+    ("step", "program", "output", "message"),
+    [
+        ("dev", "python3.15", "Python 3.14.2", "Python 3.15 or later is required"),
+        ("java", "javac", "javac 17.0.9", "JDK 25 or later is required, but 'javac' is 17.0.9"),
+        ("java", "mvn", "Apache Maven 3.9.11", "Maven 3.10 or later is required"),
+        ("cpp", "g++", "12.2.0", "GCC 16 or later is required"),
+        ("cpp", "cmake", "", "CMake 4.4 or later is required, but 'cmake' is missing"),
+        ("go", "go", "go version go1.9.7 linux/amd64", "Go 1.27 or later is required"),
+    ],
+)
+def test_setup_names_a_toolchain_that_is_too_old_and_how_to_get_it(
+    tmp_path: Path, step: str, program: str, output: str, message: str
+) -> None:
+    for name, version in {"javac": "25.0.1", "g++": "16.1.0", program: output}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\necho '{version}'\n")
+        (tmp_path / name).chmod(0o755)
+    done = subprocess.run(
+        ["sh", "tools/setup.sh", step],
+        cwd=ROOT,
+        env={"PATH": f"{tmp_path}:{os.defpath}"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert re.search(f"{re.escape(message)}.*Hint: ", done.stderr)
+    assert "installing" not in done.stderr
