@@ -27,7 +27,7 @@
     <jeromq.oldest>0.3.6</jeromq.oldest>
     <!-- Streaming only, without dependencies of its own, Apache-2.0 as we are, with many releases
          a year. It refuses by itself nearly all that JSON forbids; the rest is in StrictJson. -->
-    <jackson.version>2.21.8</jackson.version>
+    <jackson.version>3.3.1</jackson.version>
     <junit.version>6.1.3</junit.version>
     <jazzer.version>0.30.0</jazzer.version>
   </properties>
@@ -52,7 +52,7 @@
       <version>${jeromq.version}</version>
     </dependency>
     <dependency>
-      <groupId>com.fasterxml.jackson.core</groupId>
+      <groupId>tools.jackson.core</groupId>
       <artifactId>jackson-core</artifactId>
       <version>${jackson.version}</version>
     </dependency>
@@ -239,7 +239,7 @@
             <configuration>
               <artifactSet>
                 <includes>
-                  <include>com.fasterxml.jackson.core:jackson-core</include>
+                  <include>tools.jackson.core:jackson-core</include>
                 </includes>
               </artifactSet>
               <dependencyReducedPomLocation>${project.build.directory}/dependency-reduced-pom.xml</dependencyReducedPomLocation>
@@ -249,13 +249,13 @@
         <configuration>
           <relocations>
             <relocation>
-              <pattern>com.fasterxml.jackson</pattern>
+              <pattern>tools.jackson</pattern>
               <shadedPattern>org.supvisors.event.shaded.jackson</shadedPattern>
             </relocation>
           </relocations>
           <filters>
             <filter>
-              <artifact>com.fasterxml.jackson.core:jackson-core</artifact>
+              <artifact>tools.jackson.core:jackson-core</artifact>
               <excludes>
                 <exclude>META-INF/versions/**</exclude>
                 <exclude>META-INF/services/**</exclude>

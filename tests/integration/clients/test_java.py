@@ -82,7 +82,7 @@ def test_only_the_all_jar_bundles_jeromq() -> None:
     assert "org/supvisors/event/SupvisorsEventSubscriber.class" in names
     assert "org/zeromq/ZMQ.class" in names
     assert "org/supvisors/event/shaded/jackson/core/JsonParser.class" in names
-    assert not any(name.startswith("com/fasterxml") for name in names)
+    assert not any(name.startswith("tools/jackson") for name in names)
     for classifier in set(JARS) - {"-all"}:
         with zipfile.ZipFile(jar(classifier)) as archive:
             assert not any(name.startswith("org/zeromq/") for name in archive.namelist())
@@ -92,7 +92,7 @@ def test_default_jar_declares_jeromq_and_hides_jackson() -> None:
     with zipfile.ZipFile(jar("")) as archive:
         names = archive.namelist()
     assert "org/supvisors/event/shaded/jackson/core/JsonParser.class" in names
-    assert not any(name.startswith("com/fasterxml") for name in names)
+    assert not any(name.startswith("tools/jackson") for name in names)
     pom = (TARGET / "dependency-reduced-pom.xml").read_text("utf-8")
     dependencies = "".join(re.findall(r"<dependency>.*?</dependency>", pom, re.S))
     assert re.search(

@@ -1,15 +1,13 @@
 package org.supvisors.event;
 
-import com.fasterxml.jackson.core.JsonGenerator;
-import java.io.IOException;
 import java.io.StringWriter;
-import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import tools.jackson.core.JsonGenerator;
 
 /**
  * An opaque position in the stream of process events. Save the result of {@link #encode}, and pass
@@ -73,13 +71,13 @@ public final class Cursor {
     /** {@return the cursor as a string that you can store in a file or a database} */
     public String encode() {
         StringWriter text = new StringWriter();
-        try (JsonGenerator json = StrictJson.FACTORY.createGenerator(text)) {
+        try (JsonGenerator json = StrictJson.generator(text)) {
             json.writeStartObject();
-            json.writeStringField("journal", position.journal());
-            json.writeNumberField("seq", position.seq());
-            json.writeObjectFieldStart("high");
+            json.writeStringProperty("journal", position.journal());
+            json.writeNumberProperty("seq", position.seq());
+            json.writeObjectPropertyStart("high");
             for (Map.Entry<String, List<Run>> entry : high.entrySet()) {
-                json.writeArrayFieldStart(entry.getKey());
+                json.writeArrayPropertyStart(entry.getKey());
                 for (Run run : entry.getValue()) {
                     json.writeStartArray();
                     json.writeString(run.boot());
@@ -90,17 +88,15 @@ public final class Cursor {
             }
             json.writeEndObject();
             if (delivered > position.seq()) {
-                json.writeNumberField("told", delivered);
+                json.writeNumberProperty("told", delivered);
             }
             if (timeMs > 0) {
-                json.writeNumberField("t", timeMs);
+                json.writeNumberProperty("t", timeMs);
             }
             if (!cluster.isEmpty()) {
-                json.writeStringField("cluster", cluster);
+                json.writeStringProperty("cluster", cluster);
             }
             json.writeEndObject();
-        } catch (IOException error) {
-            throw new UncheckedIOException(error); // a StringWriter never throws
         }
         return text.toString();
     }

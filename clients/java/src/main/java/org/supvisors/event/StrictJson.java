@@ -1,11 +1,6 @@
 package org.supvisors.event;
 
-import com.fasterxml.jackson.core.JsonFactory;
-import com.fasterxml.jackson.core.JsonFactoryBuilder;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.core.StreamReadConstraints;
-import java.io.IOException;
+import java.io.Writer;
 import java.nio.ByteBuffer;
 import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
@@ -13,6 +8,14 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonGenerator;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.core.ObjectReadContext;
+import tools.jackson.core.ObjectWriteContext;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.json.JsonFactory;
 
 /**
  * Parses exactly one JSON value, or throws a {@link WireException}.
@@ -54,11 +57,11 @@ final class StrictJson {
         }
     }
 
-    static final JsonFactory FACTORY =
-            new JsonFactoryBuilder()
+    private static final JsonFactory FACTORY =
+            JsonFactory.builder()
                     // Do not cache keys from untrusted input.
-                    .disable(JsonFactory.Feature.INTERN_FIELD_NAMES)
-                    .disable(JsonFactory.Feature.CANONICALIZE_FIELD_NAMES)
+                    .disable(JsonFactory.Feature.INTERN_PROPERTY_NAMES)
+                    .disable(JsonFactory.Feature.CANONICALIZE_PROPERTY_NAMES)
                     // Long numbers are safe: only short ones are converted.
                     .streamReadConstraints(
                             StreamReadConstraints.builder()
@@ -99,6 +102,11 @@ final class StrictJson {
         return new StrictJson(header).read(bytes);
     }
 
+    /** Returns a generator that writes compact JSON. */
+    static JsonGenerator generator(Writer output) {
+        return FACTORY.createGenerator(ObjectWriteContext.empty(), output);
+    }
+
     /** Casts a map that this class has parsed, whose keys are always strings. */
     @SuppressWarnings("unchecked")
     static Map<String, Object> asObject(Map<?, ?> read) {
@@ -107,13 +115,13 @@ final class StrictJson {
 
     private Object read(byte[] bytes) throws WireException {
         String text = utf8(bytes);
-        try (JsonParser parser = FACTORY.createParser(text)) {
+        try (JsonParser parser = FACTORY.createParser(ObjectReadContext.empty(), text)) {
             Object value = value(parser);
             if (parser.nextToken() != null) {
                 throw wireError(WireException.Reason.BAD_JSON, "more than one value");
             }
             return value;
-        } catch (IOException error) {
+        } catch (JacksonException error) {
             throw wireError(WireException.Reason.BAD_JSON, error.getMessage());
         }
     }
@@ -132,7 +140,7 @@ final class StrictJson {
     }
 
     /** Parses iteratively, because the JIT compiler would spend a second inlining recursion. */
-    private Object value(JsonParser parser) throws IOException, WireException {
+    private Object value(JsonParser parser) throws WireException {
         Open open = null;
         Object root = null;
         String key = null;
@@ -140,7 +148,7 @@ final class StrictJson {
             JsonToken token = parser.nextToken();
             if (token == null) {
                 throw wireError(WireException.Reason.BAD_JSON, "nothing");
-            } else if (token == JsonToken.FIELD_NAME) {
+            } else if (token == JsonToken.PROPERTY_NAME) {
                 key = newKey(parser.currentName(), open);
             } else if (token.isStructEnd()) {
                 open = open.outer();
@@ -158,13 +166,13 @@ final class StrictJson {
     }
 
     /** Returns the value that starts at this token. An object or list is returned empty. */
-    private Object begin(JsonParser parser, JsonToken token) throws IOException, WireException {
+    private Object begin(JsonParser parser, JsonToken token) throws WireException {
         return switch (token) {
             case START_OBJECT -> new LinkedHashMap<String, Object>();
             case START_ARRAY -> new ArrayList<Object>();
-            case VALUE_STRING -> wellFormed(parser.getText());
+            case VALUE_STRING -> wellFormed(parser.getString());
             case VALUE_NUMBER_INT -> integer(parser);
-            case VALUE_NUMBER_FLOAT -> new Decimal(parser.getText());
+            case VALUE_NUMBER_FLOAT -> new Decimal(parser.getString());
             case VALUE_TRUE -> Boolean.TRUE;
             case VALUE_FALSE -> Boolean.FALSE;
             case VALUE_NULL -> null;
@@ -179,11 +187,11 @@ final class StrictJson {
         return key;
     }
 
-    private static Object integer(JsonParser parser) throws IOException {
+    private static Object integer(JsonParser parser) {
         // 18 characters, with or without a sign, always fit into a long
-        return parser.getTextLength() <= 18
+        return parser.getStringLength() <= 18
                 ? (Object) parser.getLongValue()
-                : new HugeInteger(parser.getText());
+                : new HugeInteger(parser.getString());
     }
 
     private String wellFormed(String text) throws WireException {

@@ -1,13 +1,11 @@
 package org.supvisors.event;
 
-import com.fasterxml.jackson.core.JsonGenerator;
-import java.io.IOException;
 import java.io.StringWriter;
-import java.io.UncheckedIOException;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import tools.jackson.core.JsonGenerator;
 
 /** Outputs of the synchroniser as transcripts write them. */
 final class OutputJson {
@@ -79,19 +77,17 @@ final class OutputJson {
     /** The text of a value that {@link StrictJson} read. */
     static String json(Object value) {
         StringWriter text = new StringWriter();
-        try (JsonGenerator json = StrictJson.FACTORY.createGenerator(text)) {
+        try (JsonGenerator json = StrictJson.generator(text)) {
             write(json, value);
-        } catch (IOException error) {
-            throw new UncheckedIOException(error);
         }
         return text.toString();
     }
 
-    private static void write(JsonGenerator json, Object value) throws IOException {
+    private static void write(JsonGenerator json, Object value) {
         if (value instanceof Map<?, ?> map) {
             json.writeStartObject();
             for (Map.Entry<?, ?> entry : map.entrySet()) {
-                json.writeFieldName((String) entry.getKey());
+                json.writeName((String) entry.getKey());
                 write(json, entry.getValue());
             }
             json.writeEndObject();
