@@ -78,9 +78,9 @@ final class HighWatermarks {
             }
         }
         while (known.size() >= RUNS_MAX) {
-            known.remove(known.size() - 1);
+            known.removeLast();
         }
-        known.add(0, run);
+        known.addFirst(run);
         return true;
     }
 

@@ -110,7 +110,7 @@ final class JeroMq implements AutoCloseable {
         try {
             ZMQ.Socket.class.getMethod(name, type);
             return true;
-        } catch (NoSuchMethodException error) {
+        } catch (NoSuchMethodException _) {
             return false;
         }
     }

@@ -108,7 +108,7 @@ final class ReceiveLoop {
             try {
                 ended.await();
                 break;
-            } catch (InterruptedException error) {
+            } catch (InterruptedException _) {
                 wasInterrupted = true; // keep waiting: at most one poll or one listener call
             }
         }

@@ -134,32 +134,30 @@ public final class SupvisorsCluster {
 
     /** Stores a status, and returns whether it changed anything. */
     synchronized boolean apply(SupvisorsMessage body, ProcessFacts facts) {
-        if (body instanceof SupvisorsStatus status) {
-            boolean isNew = !status.equals(supvisors);
-            supvisors = status;
-            return isNew;
-        }
-        if (body instanceof SupvisorsAddressInfo info) {
-            return !info.equals(addresses.put(info.getAddressName(), info));
-        }
-        if (body instanceof SupvisorsApplicationInfo info) {
-            return !info.equals(applications.put(info.getApplicationName(), info));
-        }
-        if (body instanceof SupvisorsProcessInfo info) {
-            Process process = new Process(info, facts);
-            return !process.equals(processes.put(namespec(info), process));
-        }
-        if (body instanceof SupvisorsHealthInfo info) {
-            return info.getHealthState() == HealthState.NONE
-                    ? health.remove(Replica.of(info)) != null
-                    : !info.equals(health.put(Replica.of(info), info));
-        }
-        if (body instanceof SupvisorsAlarmInfo info) {
-            return info.getAlarmState() == AlarmState.HEALTHY
-                    ? alarms.remove(info.getApplicationName()) != null
-                    : !info.equals(alarms.put(info.getApplicationName(), info));
-        }
-        return false; // a process event is not a status
+        return switch (body) {
+            case SupvisorsStatus status -> {
+                boolean isNew = !status.equals(supvisors);
+                supvisors = status;
+                yield isNew;
+            }
+            case SupvisorsAddressInfo info -> put(addresses, info.getAddressName(), info);
+            case SupvisorsApplicationInfo info ->
+                    put(applications, info.getApplicationName(), info);
+            case SupvisorsProcessInfo info ->
+                    put(processes, namespec(info), new Process(info, facts));
+            case SupvisorsHealthInfo info when info.getHealthState() == HealthState.NONE ->
+                    health.remove(Replica.of(info)) != null;
+            case SupvisorsHealthInfo info -> put(health, Replica.of(info), info);
+            case SupvisorsAlarmInfo info when info.getAlarmState() == AlarmState.HEALTHY ->
+                    alarms.remove(info.getApplicationName()) != null;
+            case SupvisorsAlarmInfo info -> put(alarms, info.getApplicationName(), info);
+            case SupvisorsProcessEvent _ -> false; // an event is not a status
+        };
+    }
+
+    /** Stores a value, and returns whether it differs from the previous one. */
+    private static <K, V> boolean put(Map<K, V> known, K key, V value) {
+        return !value.equals(known.put(key, value));
     }
 
     /** Removes an application or a process, and returns whether it existed. */
@@ -215,12 +213,12 @@ public final class SupvisorsCluster {
         Set<String> applicationNames = new HashSet<>();
         Set<String> namespecs = new HashSet<>();
         for (SyncOutput.Status status : statuses) {
-            if (status.body() instanceof SupvisorsAddressInfo info) {
-                addressNames.add(info.getAddressName());
-            } else if (status.body() instanceof SupvisorsApplicationInfo info) {
-                applicationNames.add(info.getApplicationName());
-            } else if (status.body() instanceof SupvisorsProcessInfo info) {
-                namespecs.add(namespec(info));
+            switch (status.body()) {
+                case SupvisorsAddressInfo info -> addressNames.add(info.getAddressName());
+                case SupvisorsApplicationInfo info ->
+                        applicationNames.add(info.getApplicationName());
+                case SupvisorsProcessInfo info -> namespecs.add(namespec(info));
+                default -> {}
             }
         }
         List<SyncOutput.Removed> gone = new ArrayList<>();

@@ -245,12 +245,11 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         private void perform(List<SyncOutput> outputs) {
             List<SyncOutput> pending = new ArrayList<>();
             for (SyncOutput output : outputs) {
-                if (output instanceof SyncOutput.Subscribe request) {
-                    socket.subscribe(Topics.bytes(request.topic()));
-                } else if (output instanceof SyncOutput.Unsubscribe request) {
-                    socket.unsubscribe(Topics.bytes(request.topic()));
-                } else {
-                    pending.add(output);
+                switch (output) {
+                    case SyncOutput.Subscribe(var topic) -> socket.subscribe(Topics.bytes(topic));
+                    case SyncOutput.Unsubscribe(var topic) ->
+                            socket.unsubscribe(Topics.bytes(topic));
+                    default -> pending.add(output);
                 }
             }
             if (pending.isEmpty()) {
@@ -325,33 +324,36 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         }
 
         private void call(SyncOutput output) {
-            if (output instanceof SyncOutput.Event event && event.isLoss()) {
-                listener.onLost(event.body(), event.source(), Optional.ofNullable(event.facts()));
-            } else if (output instanceof SyncOutput.Event event && event.isSurvival()) {
-                listener.onSurvived(
-                        event.body(), event.source(), Optional.ofNullable(event.facts()));
-            } else if (output instanceof SyncOutput.Event event) {
-                listener.onProcessEvent(
-                        event.body(), event.source(), Optional.ofNullable(event.facts()));
-            } else if (output instanceof SyncOutput.Status status
-                    && status.body() instanceof SupvisorsProcessInfo info) {
-                listener.onProcessStatus(info, Optional.ofNullable(status.facts()));
-            } else if (output instanceof SyncOutput.Status status) {
-                status.body().deliverTo(listener);
-            } else if (output instanceof SyncOutput.Removed gone) {
-                listener.onRemoved(gone.application(), gone.process());
-            } else if (output instanceof Gap gap) {
-                listener.onGap(gap);
-            } else if (output instanceof Missed missed) {
-                listener.onMissed(missed);
-            } else if (output instanceof SyncOutput.Stale) {
-                isStale = true;
-                listener.onStale();
-            } else if (output instanceof SyncOutput.Current) {
-                isStale = false;
-                listener.onCurrent();
+            switch (output) {
+                case SyncOutput.Event event -> call(event, Optional.ofNullable(event.facts()));
+                case SyncOutput.Status(SupvisorsProcessInfo info, var facts, _) ->
+                        listener.onProcessStatus(info, Optional.ofNullable(facts));
+                case SyncOutput.Status status -> status.body().deliverTo(listener);
+                case SyncOutput.Removed(var application, var process) ->
+                        listener.onRemoved(application, process);
+                case Gap gap -> listener.onGap(gap);
+                case Missed missed -> listener.onMissed(missed);
+                case SyncOutput.Joined() -> listener.onJoined(cluster);
+                case SyncOutput.Stale() -> {
+                    isStale = true;
+                    listener.onStale();
+                }
+                case SyncOutput.Current() -> {
+                    isStale = false;
+                    listener.onCurrent();
+                }
+                case SyncOutput.Subscribe _, SyncOutput.Unsubscribe _, SyncOutput.ForeignCursor _ ->
+                        throw new AssertionError("the listener has no method for " + output);
+            }
+        }
+
+        private void call(SyncOutput.Event event, Optional<ProcessFacts> facts) {
+            if (event.isLoss()) {
+                listener.onLost(event.body(), event.source(), facts);
+            } else if (event.isSurvival()) {
+                listener.onSurvived(event.body(), event.source(), facts);
             } else {
-                listener.onJoined(cluster);
+                listener.onProcessEvent(event.body(), event.source(), facts);
             }
         }
     }

@@ -149,12 +149,12 @@ final class Synchroniser {
 
     /** Returns false for a response that does not match the current request. */
     private boolean isExpected(SyncMessage message) {
-        if (message instanceof SyncMessage.Snapshot answer) {
-            return answer.topic().equals(snapshot.topic());
-        }
-        // A page is unsubscribed once received, or the agent would resend it on every reconnection.
-        return !(message instanceof SyncMessage.Page page)
-                || page.topic().equals(replay.topic()) && replay.isOpen();
+        return switch (message) {
+            case SyncMessage.Snapshot answer -> answer.topic().equals(snapshot.topic());
+            // A received page is unsubscribed, or the agent would resend it on every reconnection.
+            case SyncMessage.Page page -> page.topic().equals(replay.topic()) && replay.isOpen();
+            default -> true;
+        };
     }
 
     /** Sends or retries the requests that are due, and checks whether the state is stale. */
@@ -202,23 +202,26 @@ final class Synchroniser {
     }
 
     private void handle(double nowS, SyncMessage message, List<SyncOutput> outputs) {
-        if (message instanceof SyncMessage.Live live) {
-            if (!(live.body() instanceof SupvisorsProcessEvent)) {
-                statuses.handle(nowS, live, outputs);
-            } else if (hasEvents) {
-                events.handle(nowS, live, outputs);
+        switch (message) {
+            case SyncMessage.Live live when live.body() instanceof SupvisorsProcessEvent -> {
+                if (hasEvents) {
+                    events.handle(nowS, live, outputs);
+                }
             }
-        } else if (message instanceof SyncMessage.Removal removal) {
-            statuses.handle(nowS, removal, outputs);
-        } else if (message instanceof SyncMessage.Heartbeat heartbeat) {
-            statuses.compare(nowS, heartbeat.positions(), outputs);
-            compareEvents(nowS, heartbeat.positions(), outputs);
-        } else if (message instanceof SyncMessage.Snapshot answer) {
-            statuses.adopt(answer, outputs);
-            compareEvents(nowS, answer.positions(), outputs);
-        } else if (message instanceof SyncMessage.Page page) {
-            outputs.add(new SyncOutput.Unsubscribe(replay.release()));
-            events.handle(nowS, page, outputs);
+            case SyncMessage.Live live -> statuses.handle(nowS, live, outputs);
+            case SyncMessage.Removal removal -> statuses.handle(nowS, removal, outputs);
+            case SyncMessage.Heartbeat(var positions) -> {
+                statuses.compare(nowS, positions, outputs);
+                compareEvents(nowS, positions, outputs);
+            }
+            case SyncMessage.Snapshot answer -> {
+                statuses.adopt(answer, outputs);
+                compareEvents(nowS, answer.positions(), outputs);
+            }
+            case SyncMessage.Page page -> {
+                outputs.add(new SyncOutput.Unsubscribe(replay.release()));
+                events.handle(nowS, page, outputs);
+            }
         }
     }
 

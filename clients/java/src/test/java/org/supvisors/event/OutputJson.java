@@ -13,43 +13,41 @@ final class OutputJson {
 
     static Map<String, Object> output(SyncOutput output) {
         Map<String, Object> delivered = new LinkedHashMap<>();
-        if (output instanceof SyncOutput.Subscribe request) {
-            delivered.put("subscribe", request.topic());
-        } else if (output instanceof SyncOutput.Unsubscribe request) {
-            delivered.put("unsubscribe", request.topic());
-        } else if (output instanceof SyncOutput.Joined) {
-            delivered.put("joined", true);
-        } else if (output instanceof SyncOutput.Stale) {
-            delivered.put("stale", true);
-        } else if (output instanceof SyncOutput.Current) {
-            delivered.put("current", true);
-        } else if (output instanceof SyncOutput.ForeignCursor) {
-            delivered.put("foreign_cursor", true);
-        } else if (output instanceof SyncOutput.Status status) {
-            delivered.put("status", status.body().getHeader().getText());
-            delivered.put("body", status.body().asMap());
-            delivered.put("facts", facts(status.facts()));
-            delivered.put("t", status.timeMs());
-        } else if (output instanceof SyncOutput.Event event) {
-            String kind = event.isSurvival() ? "survived" : "event";
-            delivered.put(event.isLoss() ? "lost" : kind, event.body().asMap());
-            delivered.put("id", source(event.source()));
-            delivered.put("facts", facts(event.facts()));
-            delivered.put("t", event.timeMs());
-        } else if (output instanceof SyncOutput.Removed gone) {
-            Map<String, Object> names = new LinkedHashMap<>();
-            names.put("application", gone.application());
-            names.put("process", gone.process());
-            delivered.put("removed", names);
-        } else if (output instanceof Gap gap) {
-            delivered.put("gap", List.of(gap.header(), gap.first(), gap.last()));
-        } else if (output instanceof Missed missed) {
-            Map<String, Object> numbers = new LinkedHashMap<>();
-            numbers.put("address", missed.address());
-            numbers.put("boot", missed.boot());
-            numbers.put("first", missed.first());
-            numbers.put("last", missed.last());
-            delivered.put("missed", numbers);
+        switch (output) {
+            case SyncOutput.Subscribe(var topic) -> delivered.put("subscribe", topic);
+            case SyncOutput.Unsubscribe(var topic) -> delivered.put("unsubscribe", topic);
+            case SyncOutput.Joined() -> delivered.put("joined", true);
+            case SyncOutput.Stale() -> delivered.put("stale", true);
+            case SyncOutput.Current() -> delivered.put("current", true);
+            case SyncOutput.ForeignCursor() -> delivered.put("foreign_cursor", true);
+            case SyncOutput.Status status -> {
+                delivered.put("status", status.body().getHeader().getText());
+                delivered.put("body", status.body().asMap());
+                delivered.put("facts", facts(status.facts()));
+                delivered.put("t", status.timeMs());
+            }
+            case SyncOutput.Event event -> {
+                String kind = event.isSurvival() ? "survived" : "event";
+                delivered.put(event.isLoss() ? "lost" : kind, event.body().asMap());
+                delivered.put("id", source(event.source()));
+                delivered.put("facts", facts(event.facts()));
+                delivered.put("t", event.timeMs());
+            }
+            case SyncOutput.Removed gone -> {
+                Map<String, Object> names = new LinkedHashMap<>();
+                names.put("application", gone.application());
+                names.put("process", gone.process());
+                delivered.put("removed", names);
+            }
+            case Gap gap -> delivered.put("gap", List.of(gap.header(), gap.first(), gap.last()));
+            case Missed missed -> {
+                Map<String, Object> numbers = new LinkedHashMap<>();
+                numbers.put("address", missed.address());
+                numbers.put("boot", missed.boot());
+                numbers.put("first", missed.first());
+                numbers.put("last", missed.last());
+                delivered.put("missed", numbers);
+            }
         }
         return delivered;
     }
@@ -84,27 +82,21 @@ final class OutputJson {
     }
 
     private static void write(JsonGenerator json, Object value) {
-        if (value instanceof Map<?, ?> map) {
-            json.writeStartObject();
-            for (Map.Entry<?, ?> entry : map.entrySet()) {
-                json.writeName((String) entry.getKey());
-                write(json, entry.getValue());
+        switch (value) {
+            case Map<?, ?> map -> {
+                json.writeStartObject();
+                map.forEach((key, item) -> write(json.writeName((String) key), item));
+                json.writeEndObject();
             }
-            json.writeEndObject();
-        } else if (value instanceof List<?> items) {
-            json.writeStartArray();
-            for (Object item : items) {
-                write(json, item);
+            case List<?> items -> {
+                json.writeStartArray();
+                items.forEach(item -> write(json, item));
+                json.writeEndArray();
             }
-            json.writeEndArray();
-        } else if (value instanceof String text) {
-            json.writeString(text);
-        } else if (value instanceof StrictJson.HugeInteger huge) {
-            json.writeRawValue(huge.digits());
-        } else if (value == null) {
-            json.writeNull();
-        } else {
-            json.writeRawValue(value.toString()); // numbers and booleans
+            case String text -> json.writeString(text);
+            case StrictJson.HugeInteger(var digits) -> json.writeRawValue(digits);
+            case null -> json.writeNull();
+            default -> json.writeRawValue(value.toString()); // numbers and booleans
         }
     }
 }

@@ -27,14 +27,11 @@ final class JsonLine {
     }
 
     private void write(Object value) {
-        if (value instanceof Map<?, ?> object) {
-            writeObject(object);
-        } else if (value instanceof List<?> items) {
-            writeList(items);
-        } else if (value instanceof String text) {
-            writeText(text);
-        } else {
-            line.append(value); // numbers, booleans and null read in Java as in JSON
+        switch (value) {
+            case Map<?, ?> object -> writeObject(object);
+            case List<?> items -> writeList(items);
+            case String text -> writeText(text);
+            case null, default -> line.append(value); // Java prints these as JSON does
         }
     }
 
