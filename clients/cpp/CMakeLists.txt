@@ -3,26 +3,27 @@
 #   cmake -S clients/cpp -B build/cpp && cmake --build build/cpp && ctest --test-dir build/cpp
 #   cmake --install build/cpp --prefix /usr/local
 
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 # CMake accepts only numbers, so this version lacks a suffix such as "b3".
 project(supvisors VERSION 3.0.0 LANGUAGES CXX)
 
-# A project that includes this one with add_subdirectory gets only the library.
-string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}" is_top_level)
+# The sources import no modules, so scanning them would only slow down the build.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 
-option(SUPVISORS_EXAMPLES "Build the examples" ${is_top_level})
+# A project that includes this one with add_subdirectory gets only the library.
+option(SUPVISORS_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)
 option(SUPVISORS_FUZZ "Build the fuzzers, which need clang" OFF)
 option(SUPVISORS_WERROR "Treat compiler warnings as errors" OFF)
 set(SUPVISORS_SANITIZERS "" CACHE STRING "Sanitizers of what is built: address,undefined")
 
 find_package(cppzmq REQUIRED)
-find_package(nlohmann_json 3.9 REQUIRED)
+find_package(nlohmann_json 3.11 REQUIRED)
 
 add_library(supvisors_event INTERFACE)
 add_library(supvisors::event ALIAS supvisors_event)
 set_target_properties(supvisors_event PROPERTIES EXPORT_NAME event)
-target_compile_features(supvisors_event INTERFACE cxx_std_17)
+target_compile_features(supvisors_event INTERFACE cxx_std_23)
 target_include_directories(
   supvisors_event INTERFACE $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
                             $<INSTALL_INTERFACE:include>)

@@ -1,6 +1,6 @@
 // Prints every event, using only libzmq. Usage: plain_sub PORT
 //
-// Build: g++ -std=c++17 -Wall -Wextra -o plain_sub plain_sub.cpp -lzmq
+// Build: g++ -std=c++23 -Wall -Wextra -o plain_sub plain_sub.cpp -lzmq
 
 #include <zmq.h>
 

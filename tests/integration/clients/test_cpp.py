@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import re
+import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -119,7 +120,7 @@ def test_cmake_finds_the_installed_package(plain: Path, tmp_path: Path) -> None:
     prefix = tmp_path / "prefix"
     run("cmake", "--install", plain, "--prefix", prefix)
     (tmp_path / "CMakeLists.txt").write_text(
-        "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+        "cmake_minimum_required(VERSION 4.4)\nproject(watch CXX)\n"
         f"find_package(supvisors {CMAKE_VERSION} REQUIRED)\n"
         f"add_executable(watch {SOURCE}/examples/print_events.cpp)\n"
         "target_link_libraries(watch PRIVATE supvisors::event)\n"
@@ -130,13 +131,28 @@ def test_cmake_finds_the_installed_package(plain: Path, tmp_path: Path) -> None:
 
 def test_add_subdirectory_builds_only_the_library(tmp_path: Path) -> None:
     (tmp_path / "CMakeLists.txt").write_text(
-        "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+        "cmake_minimum_required(VERSION 4.4)\nproject(watch CXX)\n"
         f"add_subdirectory({SOURCE} supvisors)\n"
         f"add_executable(watch {SOURCE}/examples/print_events.cpp)\n"
         "target_link_libraries(watch PRIVATE supvisors::event)\n"
     )
     run("cmake", "-S", tmp_path, "-B", tmp_path / "build")
     assert [folder.name for folder in (tmp_path / "build").rglob("*.dir")] == ["watch.dir"]
+
+
+@pytest.mark.parametrize("standard", ["c++17", "c++20"])
+def test_compilation_stops_with_a_hint_under_an_older_standard(standard: str) -> None:
+    source = SOURCE / "examples" / "print_events.cpp"
+    done = subprocess.run(
+        ["c++", f"-std={standard}", "-fsyntax-only", "-I", SOURCE / "include", source],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    errors = [line for line in done.stderr.splitlines() if "error: " in line]
+    assert done.returncode != 0
+    assert "-std=c++23" in errors[0]
+    assert all("C++23" in error for error in errors)
 
 
 def corrupted(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:

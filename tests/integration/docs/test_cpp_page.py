@@ -67,7 +67,7 @@ def built(source: str, prefix: Path, folder: Path) -> Path:
     """Build a code block in a user's project as the page describes, and return the program."""
     (lists,) = blocks("cmake")
     preamble = (
-        "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+        "cmake_minimum_required(VERSION 4.4)\nproject(watch CXX)\n"
         f"find_package(supvisors {CMAKE_VERSION} REQUIRED)\n"
     )
     (folder / "CMakeLists.txt").write_text(preamble + lists)

@@ -8,10 +8,16 @@
 //         std::cout << supvisors::event::to_line(*event) << '\n';
 //     }
 //
-// The library is header-only and requires C++17, cppzmq and nlohmann_json. wire/README.md describes
+// The library is header-only and requires C++23, cppzmq and nlohmann_json. wire/README.md describes
 // the protocol.
 
 #pragma once
+
+#if __cplusplus < 202302L
+#error "Supvisors requires C++23. Hint: compile with -std=c++23, using GCC 16 or later"
+// Compilers continue after #error, but a missing file stops them before many follow-up errors.
+#include <stopping because C++23 is required>
+#endif
 
 #include "event/connection.hpp"
 #include "event/decode.hpp"
