@@ -51,7 +51,6 @@ def prints_all_vectors(publisher: Publisher, program: Program) -> None:
         assert program.next_line() == line_of(case.frames) + "\n", case.id
 
 
-@pytest.mark.needs("clang")
 def test_cpp_unit_tests_pass(sanitized: Path) -> None:
     assert "Status: SUCCESS" in run(sanitized / "tests" / "event_tests")
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import fcntl
 import functools
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -64,11 +63,9 @@ def build_release() -> Path:
 
 
 def build_sanitized() -> Path:
-    """Build everything with the sanitizers, using the alternative compiler if it is installed."""
-    compiler = "clang++" if shutil.which("clang++") else "c++"
+    """Build everything with the sanitizers for addresses and undefined behaviour."""
     return build(
         "cpp-sanitized",
-        f"-DCMAKE_CXX_COMPILER={compiler}",
         "-DCMAKE_BUILD_TYPE=Debug",
         "-DSUPVISORS_TESTS=ON",
         "-DSUPVISORS_SANITIZERS=address,undefined",
