@@ -66,7 +66,7 @@ struct Curve {
 struct Options {
     std::string host = "127.0.0.1";      // a host name, an IPv4 address or an IPv6 address
     int port = 65002;                    // the event_port option in [supvisors]
-    std::optional<Curve> curve;          // required for a connection to another host
+    std::optional<Curve> curve{};        // required for a connection to another host
     int receive_high_water_mark = 100'000;  // the maximum number of queued messages
     zmq::context_t* context = nullptr;   // optional; it must outlive the client
 };

@@ -10,7 +10,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 #include <variant>
 #include <vector>
 
@@ -163,6 +162,8 @@ template <class State>
 // The state of the whole cluster. Header: supvisors.
 struct SupvisorsStatus {
     SupvisorsState state = SupvisorsState::initialization;
+
+    bool operator==(const SupvisorsStatus&) const = default;
 };
 
 // The state of one host, which is a supervisord and its agent. Header: address.
@@ -172,6 +173,8 @@ struct AddressStatus {
     std::int64_t remote_time_ms = 0;  // Unix time of its last TICK on its own clock, or 0
     std::int64_t local_time_ms = 0;   // Unix time at which the publisher received that TICK
     std::int32_t loading = 0;         // total expected load of its processes, in percent
+
+    bool operator==(const AddressStatus&) const = default;
 };
 
 // The state of one application, which is a Supervisor group. Header: application.
@@ -180,6 +183,8 @@ struct ApplicationStatus {
     ApplicationState state = ApplicationState::stopped;
     bool major_failure = false;  // a required process is not started
     bool minor_failure = false;  // an optional process is not started
+
+    bool operator==(const ApplicationStatus&) const = default;
 };
 
 // The state of one process across all hosts. Header: process.
@@ -190,6 +195,8 @@ struct ProcessStatus {
     bool expected_exit = true;           // false only after an unexpected exit
     std::int64_t last_event_time_s = 0;  // Unix time of its last event on any host, or 0
     std::vector<std::string> addresses;  // the hosts that run it, in the order of address_list
+
+    bool operator==(const ProcessStatus&) const = default;
 };
 
 // A state change of one process on one host. Header: event.
@@ -201,6 +208,8 @@ struct ProcessEvent {
     std::int64_t now_s = 0;  // Unix time of the change, on the clock of that host
     std::int32_t pid = 0;    // 0 unless the state is running or stopping
     std::string address;
+
+    bool operator==(const ProcessEvent&) const = default;
 };
 
 // The health of one process on one host. Header: health.
@@ -210,12 +219,16 @@ struct HealthStatus {
     std::string address;
     HealthState state = HealthState::none;
     std::string reason;  // why it is waiting, late or unhealthy; only for display
+
+    bool operator==(const HealthStatus&) const = default;
 };
 
 // The failure or recovery of an application. Header: alarm.
 struct AlarmStatus {
     std::string application_name;
     AlarmState state = AlarmState::healthy;
+
+    bool operator==(const AlarmStatus&) const = default;
 };
 
 // Any message of the event interface. Use std::visit or std::get_if to access it.
@@ -227,73 +240,5 @@ template <class... Lambdas>
 struct overloaded : Lambdas... {
     using Lambdas::operator()...;
 };
-template <class... Lambdas>
-overloaded(Lambdas...) -> overloaded<Lambdas...>;
-
-[[nodiscard]] inline bool operator==(const SupvisorsStatus& a, const SupvisorsStatus& b) {
-    return a.state == b.state;
-}
-
-[[nodiscard]] inline bool operator==(const AddressStatus& a, const AddressStatus& b) {
-    const auto fields = [](const AddressStatus& s) {
-        return std::tie(s.address_name, s.state, s.remote_time_ms, s.local_time_ms, s.loading);
-    };
-    return fields(a) == fields(b);
-}
-
-[[nodiscard]] inline bool operator==(const ApplicationStatus& a, const ApplicationStatus& b) {
-    const auto fields = [](const ApplicationStatus& s) {
-        return std::tie(s.application_name, s.state, s.major_failure, s.minor_failure);
-    };
-    return fields(a) == fields(b);
-}
-
-[[nodiscard]] inline bool operator==(const ProcessStatus& a, const ProcessStatus& b) {
-    const auto fields = [](const ProcessStatus& s) {
-        return std::tie(s.application_name, s.process_name, s.state, s.expected_exit,
-                        s.last_event_time_s, s.addresses);
-    };
-    return fields(a) == fields(b);
-}
-
-[[nodiscard]] inline bool operator==(const ProcessEvent& a, const ProcessEvent& b) {
-    const auto fields = [](const ProcessEvent& e) {
-        return std::tie(e.group, e.name, e.state, e.expected, e.now_s, e.pid, e.address);
-    };
-    return fields(a) == fields(b);
-}
-
-[[nodiscard]] inline bool operator==(const HealthStatus& a, const HealthStatus& b) {
-    const auto fields = [](const HealthStatus& s) {
-        return std::tie(s.application_name, s.process_name, s.address, s.state, s.reason);
-    };
-    return fields(a) == fields(b);
-}
-
-[[nodiscard]] inline bool operator==(const AlarmStatus& a, const AlarmStatus& b) {
-    return a.application_name == b.application_name && a.state == b.state;
-}
-
-[[nodiscard]] inline bool operator!=(const SupvisorsStatus& a, const SupvisorsStatus& b) {
-    return !(a == b);
-}
-[[nodiscard]] inline bool operator!=(const AddressStatus& a, const AddressStatus& b) {
-    return !(a == b);
-}
-[[nodiscard]] inline bool operator!=(const ApplicationStatus& a, const ApplicationStatus& b) {
-    return !(a == b);
-}
-[[nodiscard]] inline bool operator!=(const ProcessStatus& a, const ProcessStatus& b) {
-    return !(a == b);
-}
-[[nodiscard]] inline bool operator!=(const ProcessEvent& a, const ProcessEvent& b) {
-    return !(a == b);
-}
-[[nodiscard]] inline bool operator!=(const HealthStatus& a, const HealthStatus& b) {
-    return !(a == b);
-}
-[[nodiscard]] inline bool operator!=(const AlarmStatus& a, const AlarmStatus& b) {
-    return !(a == b);
-}
 
 }  // namespace supvisors::event

@@ -23,20 +23,14 @@ inline constexpr std::int64_t pid_max = 2147483647;
 // Maps a JSON key to a struct member. For an integer, `max` is the highest valid value.
 template <class Body, class Type>
 struct Key {
-    constexpr Key(std::string_view key, Type Body::*filled, std::int64_t highest = 0) noexcept
-        : name(key), member(filled), max(highest) {}
-
     std::string_view name;
     Type Body::*member;
-    std::int64_t max;
+    std::int64_t max = 0;
 };
 
 // A key that holds the name of a state whose code is in another key.
 template <class Body, class State>
 struct NameOf {
-    constexpr NameOf(std::string_view key, State Body::*named) noexcept
-        : name(key), member(named) {}
-
     std::string_view name;
     State Body::*member;
 };

@@ -72,7 +72,8 @@ public:
 
     // Connects to the agent on this host. `port` is the agent's event_port option.
     explicit Subscriber(int port) : Subscriber(std::string("127.0.0.1"), port) {}
-    Subscriber(std::string host, int port) : Subscriber(options_of(std::move(host), port)) {}
+    Subscriber(std::string host, int port)
+        : Subscriber(Options{.host = std::move(host), .port = port}) {}
     explicit Subscriber(const Options& options) : connection_(options) {}
 
     // ZeroMQ counts subscriptions: if you subscribe twice, you must unsubscribe twice.
@@ -146,13 +147,6 @@ public:
     [[nodiscard]] zmq::socket_ref handle() noexcept { return connection_.handle(); }
 
 private:
-    static Options options_of(std::string host, int port) {
-        Options options;
-        options.host = std::move(host);
-        options.port = port;
-        return options;
-    }
-
     detail::Connection connection_;
     RefusedHandler handler_;
     std::uint64_t received_ = 0;

@@ -136,6 +136,12 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     return facts;
 }
 
+// Reads the key "facts", which is required but may be null.
+[[nodiscard]] inline std::optional<Facts> read_nullable_facts(const Field& object) {
+    const Field& facts = at(object, "facts");
+    return facts.kind == Kind::null ? std::nullopt : std::make_optional(read_facts(facts));
+}
+
 [[nodiscard]] inline Position read_position(const Field& value) {
     return {identity(at(value, "id")), number(at(value, "seq"))};
 }
@@ -269,16 +275,10 @@ void read_statuses(const Field& lists, std::vector<StatusItem>& statuses) {
         throw SchemaError{"each group of statuses must be a list"};
     }
     for (const Field& item : found->items) {
-        // Constructed in place, because g++ 12 warns (maybe-uninitialized) if the variant is moved.
-        StatusItem& status = statuses.emplace_back();
         if constexpr (std::is_same_v<Body, ProcessStatus>) {
-            status.body.emplace<Body>(body_of<Body>(at(item, "body")));
-            const Field& facts = at(item, "facts");
-            if (facts.kind != Kind::null) {
-                status.facts = read_facts(facts);
-            }
+            statuses.push_back({body_of<Body>(at(item, "body")), read_nullable_facts(item)});
         } else {
-            status.body.emplace<Body>(body_of<Body>(item));
+            statuses.push_back({body_of<Body>(item), std::nullopt});
         }
     }
 }
@@ -290,13 +290,12 @@ template <std::size_t... index>
         throw SchemaError{"statuses must be an object"};
     }
     std::vector<StatusItem> statuses;
-    const auto read = [&](auto kind) {
-        using Body = typename decltype(kind)::type;
+    const auto read = [&]<class Body>(std::type_identity<Body> /*kind*/) {
         if constexpr (!std::is_same_v<Body, ProcessEvent>) {
             read_statuses<Body>(lists, statuses);
         }
     };
-    (read(std::common_type<std::variant_alternative_t<index, Event>>{}), ...);
+    (read(std::type_identity<std::variant_alternative_t<index, Event>>{}), ...);
     return statuses;
 }
 
@@ -305,8 +304,7 @@ template <std::size_t... index>
     record.seq = number(at(value, "seq"));
     record.time_ms = number(at(value, "t"));
     record.id = read_source(at(value, "id"));
-    const Field& facts = at(value, "facts");
-    record.facts = facts.kind == Kind::null ? std::nullopt : std::make_optional(read_facts(facts));
+    record.facts = read_nullable_facts(value);
     record.body = body_of<ProcessEvent>(at(value, "body"));
     return record;
 }

@@ -7,7 +7,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -27,28 +26,18 @@ struct Facts {
     // A code for the reason, such as "crash" or "host_lost", or empty. Later versions may add codes.
     std::string cause{};
     std::string previous_address{};  // the host of the copy that this process replaces, or empty
-};
 
-[[nodiscard]] inline bool operator==(const Facts& a, const Facts& b) {
-    const auto fields = [](const Facts& f) {
-        return std::tie(f.exit_code, f.signal, f.run_time_ms, f.spawn_error, f.restarts, f.reason,
-                        f.cause, f.previous_address);
-    };
-    return fields(a) == fields(b);
-}
-[[nodiscard]] inline bool operator!=(const Facts& a, const Facts& b) { return !(a == b); }
+    bool operator==(const Facts&) const = default;
+};
 
 // The unique ID of a process event. It is the same on every agent and in every replay.
 struct SourceId {
     std::string address;
     std::string boot;      // the ID of one run of the host's supervisord
     std::int64_t seq = 0;  // the number of the event within that run
-};
 
-[[nodiscard]] inline bool operator==(const SourceId& a, const SourceId& b) {
-    return a.address == b.address && a.boot == b.boot && a.seq == b.seq;
-}
-[[nodiscard]] inline bool operator!=(const SourceId& a, const SourceId& b) { return !(a == b); }
+    bool operator==(const SourceId&) const = default;
+};
 
 // The client has received the complete cluster state for the first time.
 struct Joined {};

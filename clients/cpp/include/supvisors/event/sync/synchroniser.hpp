@@ -100,7 +100,7 @@ public:
         }
         if (replay_.is_due(now)) {
             const auto [journal, from] = events_.wanted();
-            swap(outputs, replay_.send(now, [&, &journal = journal, &from = from](int slot) {
+            swap(outputs, replay_.send(now, [&](int slot) {
                 return detail::replay_topic(client_, slot, journal, from);
             }), replay_.topic());
         }
