@@ -34,8 +34,8 @@ std::vector<std::string> keys_of() {
 
 bool refuses(const std::string& id) {
     const auto& cases = vectors::cases();
-    return std::any_of(cases.begin(), cases.end(),
-                       [&](const Case& one) { return one.id == id && !one.valid; });
+    return std::ranges::any_of(cases,
+                               [&](const Case& one) { return one.id == id && !one.valid; });
 }
 
 // All values that a key has in the valid cases of a header.
@@ -50,7 +50,7 @@ std::set<Json> seen(std::string_view header, const std::string& key) {
 }
 
 std::string slug(std::string key) {
-    std::replace(key.begin(), key.end(), '_', '-');
+    std::ranges::replace(key, '_', '-');
     return key;
 }
 
@@ -80,7 +80,7 @@ struct ValuesSeen {
         const std::set<Json> values = seen(header, std::string(key.name));
         for (const Json& value : values_to_be_seen<Type>(key.max)) {
             CAPTURE(value);
-            CHECK(values.count(value) == 1);
+            CHECK(values.contains(value));
         }
         if (std::is_enum_v<Type>) {  // a code that only the vectors have is unknown here
             CHECK(values.size() == values_to_be_seen<Type>(key.max).size());

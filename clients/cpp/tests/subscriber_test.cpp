@@ -67,7 +67,7 @@ TEST_CASE("all valid vectors arrive, in order, and all invalid ones are counted 
     CHECK(subscriber.received() == valid + 1);
     CHECK(subscriber.refused() == reasons.size());
     CHECK(subscriber.refused(Reason::frame_count) ==
-          static_cast<std::uint64_t>(std::count(reasons.begin(), reasons.end(), "frame_count")));
+          static_cast<std::uint64_t>(std::ranges::count(reasons, "frame_count")));
 }
 
 TEST_CASE("each kind is subscribed to by its header, and unsubscribed from") {

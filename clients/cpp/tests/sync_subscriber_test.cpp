@@ -40,7 +40,7 @@ public:
         while (true) {
             const std::string subscription = publisher.next_subscription();
             REQUIRE_FALSE(subscription.empty());
-            if (subscription.rfind("\1\1" + begin, 0) == 0) {
+            if (subscription.starts_with("\1\1" + begin)) {
                 return subscription.substr(1);
             }
         }
@@ -173,7 +173,7 @@ TEST_CASE("only the last request is resent after a reconnection") {
         CHECK_FALSE(subscriber.receive(10ms));
         while (const auto subscription = successor.subscription()) {
             last = *subscription;
-            snapshots += last.rfind("\1\1snap|", 0) == 0 ? 1 : 0;
+            snapshots += last.starts_with("\1\1snap|") ? 1 : 0;
         }
     }
     CHECK(snapshots == 1);

@@ -64,7 +64,7 @@ TEST_CASE("to_json matches the publisher's output apart from whitespace") {
             CAPTURE(one.id);
             const std::string body = body_of(decode(vectors::views(one.frames)));
             const bool same = Json::parse(body).dump() == one.frames.back();
-            CHECK(same == (one.flags.count("not_canonical") == 0));
+            CHECK(same == (!one.flags.contains("not_canonical")));
         }
     }
 }

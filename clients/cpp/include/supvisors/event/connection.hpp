@@ -86,7 +86,7 @@ namespace detail {
         throw std::invalid_argument("host must be a name or an address, not '" + options.host +
                                     "'");
     }
-    const bool is_ipv6 = options.host.find(':') != std::string::npos;
+    const bool is_ipv6 = options.host.contains(':');
     const std::string host = is_ipv6 ? "[" + options.host + "]" : options.host;
     return "tcp://" + host + ":" + std::to_string(options.port);
 }
@@ -174,7 +174,7 @@ private:
         socket_.set(zmq::sockopt::tcp_keepalive_intvl, 10);
         socket_.set(zmq::sockopt::tcp_keepalive_cnt, 2);
         socket_.set(zmq::sockopt::rcvhwm, options.receive_high_water_mark);
-        socket_.set(zmq::sockopt::ipv6, options.host.find(':') != std::string::npos);
+        socket_.set(zmq::sockopt::ipv6, options.host.contains(':'));
         if (options.curve) {
             secure(*options.curve);
         }

@@ -91,8 +91,7 @@ inline Field* find(std::vector<Field>& fields, std::size_t likely, std::string_v
     if (likely < fields.size() && fields[likely].key == key) {
         return &fields[likely];
     }
-    const auto found = std::find_if(fields.begin(), fields.end(),
-                                    [&](const Field& field) { return field.key == key; });
+    const auto found = std::ranges::find(fields, key, &Field::key);
     return found == fields.end() ? nullptr : &*found;
 }
 
@@ -102,8 +101,8 @@ inline void reject_duplicates(const std::vector<Field>& fields) {
     for (const Field& field : fields) {
         keys.push_back(field.key);
     }
-    std::sort(keys.begin(), keys.end());
-    if (std::adjacent_find(keys.begin(), keys.end()) != keys.end()) {
+    std::ranges::sort(keys);
+    if (std::ranges::adjacent_find(keys) != keys.end()) {
         throw JsonError{Reason::duplicate_key, "a key occurs twice"};
     }
 }

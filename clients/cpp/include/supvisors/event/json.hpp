@@ -179,7 +179,7 @@ private:
 [[nodiscard]] inline Field read_value(std::string_view raw) {
     FieldReader reader;
     // The parser would skip a byte order mark, and treat a NUL as the end of the input.
-    if (raw.substr(0, 3) == "\xEF\xBB\xBF" || raw.find('\0') != std::string_view::npos) {
+    if (raw.starts_with("\xEF\xBB\xBF") || raw.contains('\0')) {
         reader.error = "unexpected byte order mark or NUL";
     } else if (nlohmann::json::sax_parse(raw, &reader)) {
         return std::move(reader.root);

@@ -93,7 +93,7 @@ public:
         std::vector<HealthStatus> cleared;
         for (const auto& [name, by_host] : health_) {
             for (const auto& [host, status] : by_host) {
-                if (listed.count({name, host}) == 0) {
+                if (!listed.contains({name, host})) {
                     cleared.push_back(
                         {status.application_name, status.process_name, host, HealthState::none, {}});
                 }
@@ -145,21 +145,19 @@ public:
         }
         std::vector<Vanished> gone;
         for (const auto& [name, status] : processes_) {
-            if (processes.count(name) == 0) {
+            if (!processes.contains(name)) {
                 gone.push_back({status.application_name, status.process_name});
             }
         }
         for (const auto& [name, status] : applications_) {
-            if (applications.count(name) == 0) {
+            if (!applications.contains(name)) {
                 gone.push_back({name, {}});
             }
         }
         for (const Vanished& one : gone) {
             remove(one);
         }
-        for (auto entry = addresses_.begin(); entry != addresses_.end();) {
-            entry = addresses.count(entry->first) == 0 ? addresses_.erase(entry) : ++entry;
-        }
+        std::erase_if(addresses_, [&](const auto& host) { return !addresses.contains(host.first); });
         return gone;
     }
 

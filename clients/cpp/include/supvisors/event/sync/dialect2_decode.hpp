@@ -208,9 +208,9 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     }
     const auto has_seq = [&](std::string_view name) {
         return name == header_of<HealthStatus> || name == header_of<AlarmStatus> ||
-               positions.seqs.count(name) != 0;
+               positions.seqs.contains(name);
     };
-    if (!std::all_of(all_headers.begin(), all_headers.end(), has_seq) || !has_seq(removed_name)) {
+    if (!std::ranges::all_of(all_headers, has_seq) || !has_seq(removed_name)) {
         throw SchemaError{"seqs must contain 'removed' and every header except 'health' and 'alarm'"};
     }
     positions.journal = optional_at(value, "journal", read_position);
@@ -315,8 +315,7 @@ template <std::size_t... index>
     }
     std::vector<Record> records;
     records.reserve(value.items.size());
-    std::transform(value.items.begin(), value.items.end(), std::back_inserter(records),
-                   read_record);
+    std::ranges::transform(value.items, std::back_inserter(records), read_record);
     return records;
 }
 

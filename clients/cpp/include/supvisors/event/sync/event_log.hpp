@@ -171,7 +171,7 @@ private:
     }
 
     [[nodiscard]] bool has_common_boot(const Sources& sources) const {
-        return std::any_of(sources.begin(), sources.end(), [&](const auto& source) {
+        return std::ranges::any_of(sources, [&](const auto& source) {
             return watermarks_.has_run(source.first, source.second.first);
         });
     }

@@ -80,9 +80,9 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
 // Decodes a dialect 2 message. Throws WireError if the frames are invalid.
 [[nodiscard]] inline Message decode_sync(const Frames& frames) {
     const std::string_view topic = frames.empty() ? std::string_view{} : frames.front();
-    const bool is_marked = topic.substr(0, 1) == std::string_view(&mark, 1);
+    const bool is_marked = topic.starts_with(mark);
     const std::string_view name = is_marked ? topic.substr(1) : std::string_view{};
-    const auto* header = std::find(all_headers.begin(), all_headers.end(), name);
+    const auto* header = std::ranges::find(all_headers, name);
     if (header != all_headers.end()) {
         return read_live(*header, frames);
     }

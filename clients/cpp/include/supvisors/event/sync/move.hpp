@@ -67,7 +67,7 @@ public:
         if (high_->has_run(source.address, source.boot)) {
             behind_.erase(source.address);
         }
-        return behind_.count(source.address) != 0;
+        return behind_.contains(source.address);
     }
 
     // Returns and forgets the last event of each run before that of this event.
@@ -84,7 +84,7 @@ public:
     [[nodiscard]] std::vector<SourceId> end_replay() {
         std::vector<SourceId> rest;
         for (const auto& host : later_) {
-            rest.insert(rest.end(), host.second.begin(), host.second.end());
+            rest.append_range(host.second);
         }
         past_.clear();
         later_.clear();

@@ -121,11 +121,7 @@ using Outputs = std::vector<Output>;
 namespace detail {
 
 // Returns whether the address in an ID stands for the lost and surviving processes of a host.
-[[nodiscard]] inline bool is_loss(std::string_view address) {
-    constexpr std::string_view suffix = "/lost";
-    return address.size() >= suffix.size() &&
-           address.substr(address.size() - suffix.size()) == suffix;
-}
+[[nodiscard]] inline bool is_loss(std::string_view address) { return address.ends_with("/lost"); }
 
 inline void append(Outputs& outputs, Outputs more) {
     if (outputs.empty()) {  // the usual case: one event is handed up through several calls

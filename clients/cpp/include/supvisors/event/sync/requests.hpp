@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -78,34 +79,25 @@ inline constexpr std::string_view any_journal = "*";
 enum class RequestKind { none, snapshot, replay };
 
 [[nodiscard]] inline bool is_list_of_headers(std::string_view text) {
-    std::size_t known = 0;  // headers must be unique and in protocol order
-    while (true) {
-        const std::size_t comma = text.find(',');
-        const std::string_view name = text.substr(0, comma);
-        while (known < all_headers.size() && all_headers[known] != name) {
-            ++known;
-        }
-        if (known++ >= all_headers.size()) {
+    auto next = all_headers.begin();  // headers must be unique and in protocol order
+    for (const auto name : std::views::split(text, ',')) {
+        next = std::find(next, all_headers.end(), std::string_view(name));
+        if (next == all_headers.end()) {
             return false;
         }
-        if (comma == std::string_view::npos) {
-            return true;
-        }
-        text.remove_prefix(comma + 1);
+        ++next;
     }
+    return !text.empty();
 }
 
 // Returns the kind of request that a topic encodes, or `none` if it is not a valid request.
 [[nodiscard]] inline RequestKind parse_request(std::string_view topic) {
-    if (topic.size() > topic_bytes_max || topic.substr(0, 1) != std::string_view(&mark, 1)) {
+    if (topic.size() > topic_bytes_max || !topic.starts_with(mark)) {
         return RequestKind::none;
     }
     std::vector<std::string_view> words;
-    for (topic.remove_prefix(1);; topic.remove_prefix(words.back().size() + 1)) {
-        words.push_back(topic.substr(0, topic.find('|')));
-        if (words.back().size() == topic.size()) {
-            break;
-        }
+    for (const auto word : std::views::split(topic.substr(1), '|')) {
+        words.emplace_back(word);
     }
     const auto matches = [&](std::string_view verb, std::size_t count) {
         return words.size() == count && words[0] == verb && is_identity(words[1]) &&
@@ -115,7 +107,7 @@ enum class RequestKind { none, snapshot, replay };
         return RequestKind::snapshot;
     }
     if (matches("replay", 5)) {
-        const bool by_time = words[4].substr(0, 1) == "t";
+        const bool by_time = words[4].starts_with('t');
         const bool is_journal = by_time ? words[3] == any_journal : is_identity(words[3]);
         const bool is_begin = is_number(words[4].substr(by_time ? 1 : 0));
         return is_journal && is_begin ? RequestKind::replay : RequestKind::none;

@@ -25,8 +25,8 @@ class Statuses {
 public:
     Statuses(const std::vector<std::string_view>& headers, RetryingRequest& request)
         : request_(&request) {
-        std::copy_if(headers.begin(), headers.end(), std::back_inserter(names_),
-                     [](std::string_view name) { return name != header_of<ProcessEvent>; });
+        std::ranges::copy_if(headers, std::back_inserter(names_),
+                             [](auto name) { return name != header_of<ProcessEvent>; });
         names_.push_back(removed_name);
     }
 
@@ -67,7 +67,7 @@ public:
 
     // Replaces the cluster state with a snapshot, unless the snapshot is older.
     [[nodiscard]] Outputs adopt(const Snapshot& snapshot) {
-        const bool is_old = std::any_of(last_seqs_.begin(), last_seqs_.end(), [&](const auto& seq) {
+        const bool is_old = std::ranges::any_of(last_seqs_, [&](const auto& seq) {
             return snapshot.positions.seq_of(seq.first) < seq.second;
         });
         if (is_old) {
@@ -110,7 +110,7 @@ private:
     Outputs catch_up(const Positions& positions) {
         Outputs outputs;
         for (const std::string_view name : names_) {
-            if (last_seqs_.count(name) != 0) {
+            if (last_seqs_.contains(name)) {
                 append(outputs, advance(name, positions.seq_of(name)));
             }
         }

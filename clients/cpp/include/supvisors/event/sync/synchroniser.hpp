@@ -52,7 +52,7 @@ public:
     explicit Synchroniser(const Wish& wish)
         : client_(wish.client),
           headers_(chosen(wish)),
-          has_events_(contains(headers_, header_of<ProcessEvent>)),
+          has_events_(std::ranges::contains(headers_, header_of<ProcessEvent>)),
           statuses_(headers_, snapshot_),
           events_(replay_, wish.cursor, wish.since_ms) {}
     ~Synchroniser() = default;
@@ -79,7 +79,7 @@ public:
         detail::Message message = detail::decode_sync(frames);
         const std::string& stream = detail::stream_of(message);
         Outputs outputs;
-        if (!contains(old_streams_, stream) && is_expected(message)) {
+        if (!std::ranges::contains(old_streams_, stream) && is_expected(message)) {
             if (stream != stream_) {
                 outputs = enter(now, stream);
             }
@@ -148,15 +148,10 @@ private:
     // The state is stale after this long without a message that confirms it.
     static constexpr Instant stale_after{5.0};
 
-    template <class Items, class Item>
-    static bool contains(const Items& items, const Item& item) {
-        return std::find(items.begin(), items.end(), item) != items.end();
-    }
-
     // Validates a Wish, and returns its headers in protocol order.
     static std::vector<std::string_view> chosen(const Wish& wish) {
         for (const std::string& header : wish.headers) {
-            if (!contains(detail::all_headers, header)) {
+            if (!std::ranges::contains(detail::all_headers, header)) {
                 throw std::invalid_argument("'" + header + "' is not a valid header");
             }
         }
@@ -174,14 +169,13 @@ private:
             throw std::invalid_argument("since_ms must be 0 to 2^53-1");
         }
         if ((wish.cursor || wish.since_ms) &&
-            !contains(wish.headers, header_of<ProcessEvent>)) {
+            !std::ranges::contains(wish.headers, header_of<ProcessEvent>)) {
             throw std::invalid_argument("cursor and since_ms require the header 'event'");
         }
         std::vector<std::string_view> headers;
-        std::copy_if(detail::all_headers.begin(), detail::all_headers.end(),
-                     std::back_inserter(headers), [&](std::string_view header) {
-                         return contains(wish.headers, header);
-                     });
+        std::ranges::copy_if(detail::all_headers, std::back_inserter(headers), [&](auto header) {
+            return std::ranges::contains(wish.headers, header);
+        });
         return headers;
     }
 

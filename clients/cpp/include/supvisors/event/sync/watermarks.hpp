@@ -138,16 +138,13 @@ public:
     [[nodiscard]] bool has_run(const std::string& address, const std::string& boot) const {
         const auto runs = runs_.find(address);
         return runs != runs_.end() &&
-               std::any_of(runs->second.begin(), runs->second.end(),
-                           [&](const auto& run) { return run.first == boot; });
+               std::ranges::contains(runs->second, boot, &Run::first);
     }
 
     // Marks an event and all earlier ones as received, and returns whether the event is new.
     bool add(const SourceId& source) {
         auto& runs = runs_[source.address];
-        const auto known = std::find_if(runs.begin(), runs.end(), [&](const auto& run) {
-            return run.first == source.boot;
-        });
+        const auto known = std::ranges::find(runs, source.boot, &Run::first);
         if (known != runs.end()) {
             const bool is_new = source.seq > known->second;
             known->second = std::max(known->second, source.seq);
@@ -163,6 +160,8 @@ public:
     [[nodiscard]] const Lives& runs() const noexcept { return runs_; }
 
 private:
+    using Run = Lives::mapped_type::value_type;
+
     // The number of runs kept per host. Events of an earlier run arrive late only while agents
     // restart, and then only from the most recent runs.
     static constexpr std::size_t runs_max = 4;
