@@ -11,6 +11,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <format>
 #include <fstream>
 #include <limits>
 #include <memory>
@@ -78,8 +79,7 @@ namespace detail {
     constexpr std::string_view allowed =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:%-";
     if (options.port < 1 || options.port > std::numeric_limits<std::uint16_t>::max()) {
-        throw std::invalid_argument("port must be 1 to 65535, not " +
-                                    std::to_string(options.port));
+        throw std::invalid_argument(std::format("port must be 1 to 65535, not {}", options.port));
     }
     if (options.host.empty() ||
         options.host.find_first_not_of(allowed) != std::string::npos) {
@@ -88,7 +88,7 @@ namespace detail {
     }
     const bool is_ipv6 = options.host.contains(':');
     const std::string host = is_ipv6 ? "[" + options.host + "]" : options.host;
-    return "tcp://" + host + ":" + std::to_string(options.port);
+    return std::format("tcp://{}:{}", host, options.port);
 }
 
 class Connection {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <array>
+#include <format>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -70,7 +71,7 @@ private:
         for (const char byte : header) {
             printable += byte >= ' ' && byte <= '~' ? byte : '?';
         }
-        return std::string(to_string(reason)) + ": '" + printable + "': " + detail;
+        return std::format("{}: '{}': {}", to_string(reason), printable, detail);
     }
 
     Reason reason_;

@@ -5,6 +5,7 @@
 
 #pragma once
 
+#include <format>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
@@ -67,10 +68,8 @@ template <class Body>
 // Returns {"header": …, "body": {…}}, without a newline.
 [[nodiscard]] inline std::string to_line(const Event& event) {
     return std::visit(
-        [](const auto& body) {
-            using Body = std::decay_t<decltype(body)>;
-            return "{\"header\": \"" + std::string(header_of<Body>) +
-                   "\", \"body\": " + to_json(body) + "}";
+        []<class Body>(const Body& body) {
+            return std::format(R"({{"header": "{}", "body": {}}})", header_of<Body>, to_json(body));
         },
         event);
 }

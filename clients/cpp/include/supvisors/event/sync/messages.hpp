@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <format>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -23,8 +24,7 @@ using Frames = std::vector<std::string_view>;
 inline void check_count(const Frames& frames, std::size_t count) {
     if (frames.size() != count) {
         throw WireError(Reason::frame_count, truncated(frames.front()),
-                        std::to_string(frames.size()) + " frames instead of " +
-                            std::to_string(count));
+                        std::format("{} frames instead of {}", frames.size(), count));
     }
 }
 

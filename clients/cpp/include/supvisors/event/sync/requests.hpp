@@ -7,6 +7,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <format>
 #include <limits>
 #include <ranges>
 #include <string>
@@ -45,7 +46,7 @@ inline constexpr std::string_view any_journal = "*";
 
 [[nodiscard]] inline std::string snapshot_topic(const std::string& client, int slot,
                                                 const std::vector<std::string_view>& headers) {
-    std::string topic = topic_of("snap|") + client + "|" + std::to_string(slot) + "|";
+    std::string topic = std::format("{}snap|{}|{}|", mark, client, slot);
     for (const std::string_view header : headers) {
         topic += topic.back() == '|' ? "" : ",";
         topic += header;
@@ -56,8 +57,7 @@ inline constexpr std::string_view any_journal = "*";
 // `from` is the number of the last record that the client has, or "t" and a time.
 [[nodiscard]] inline std::string replay_topic(const std::string& client, int slot,
                                               std::string_view journal, const std::string& from) {
-    std::string topic = topic_of("replay|") + client + "|" + std::to_string(slot) + "|";
-    return topic.append(journal) + "|" + from;
+    return std::format("{}replay|{}|{}|{}|{}", mark, client, slot, journal, from);
 }
 
 [[nodiscard]] inline bool is_identity(std::string_view text) noexcept {

@@ -2,10 +2,10 @@
 
 #pragma once
 
-#include <cstdint>
+#include <format>
 #include <optional>
 #include <string>
-#include <type_traits>
+#include <string_view>
 #include <variant>
 
 #include "../model.hpp"
@@ -21,30 +21,35 @@ std::string or_null(const std::optional<Value>& value) {
 }
 
 inline std::string json_of(const Facts& facts) {
-    return "{\"exit_code\": " + or_null(facts.exit_code) +
-           ", \"signal\": " + or_null(facts.signal) +
-           ", \"run_time_ms\": " + or_null(facts.run_time_ms) +
-           ", \"spawn_error\": " + json_string(facts.spawn_error) +
-           ", \"restarts\": " + json_of(facts.restarts) +
-           ", \"reason\": " + json_string(facts.reason) +
-           ", \"cause\": " + json_string(facts.cause) +
-           ", \"previous_address\": " + json_string(facts.previous_address) + "}";
+    return std::format(
+        R"({{"exit_code": {}, "signal": {}, "run_time_ms": {}, "spawn_error": {}, )"
+        R"("restarts": {}, "reason": {}, "cause": {}, "previous_address": {}}})",
+        or_null(facts.exit_code), or_null(facts.signal), or_null(facts.run_time_ms),
+        json_string(facts.spawn_error), facts.restarts, json_string(facts.reason),
+        json_string(facts.cause), json_string(facts.previous_address));
 }
 
 inline std::string json_of(const SourceId& id) {
-    return "[" + json_string(id.address) + ", " + json_string(id.boot) + ", " + json_of(id.seq) +
-           "]";
+    return std::format("[{}, {}, {}]", json_string(id.address), json_string(id.boot), id.seq);
 }
 
-inline std::string body_line(const Change& change) {
+// Formats a Change, Lost or Survived. `body` holds the keys that precede "facts".
+std::string item_line(const std::string& body, const auto& item) {
+    return std::format(R"({{{}, "facts": {}, "t": {}}})", body,
+                       item.facts ? json_of(*item.facts) : "null", item.time_ms);
+}
+
+std::string event_keys(std::string_view key, const auto& body, const SourceId& id) {
+    return std::format(R"("{}": {}, "id": {})", key, to_json(body), json_of(id));
+}
+
+inline std::string body_keys(const Change& change) {
     return std::visit(
-        [&](const auto& body) {
-            using Body = std::decay_t<decltype(body)>;
+        [&]<class Body>(const Body& body) {
             if (change.id) {
-                return "\"event\": " + to_json(body) + ", \"id\": " + json_of(*change.id);
+                return event_keys("event", body, *change.id);
             }
-            return "\"status\": \"" + std::string(header_of<Body>) +
-                   "\", \"body\": " + to_json(body);
+            return std::format(R"("status": "{}", "body": {})", header_of<Body>, to_json(body));
         },
         change.body);
 }
@@ -58,41 +63,30 @@ namespace supvisors::event {
 // {"missed": …}, {"lost": body, "id": …, "facts": …, "t": …}, the same with "survived",
 // {"stale": true} or {"current": true}.
 [[nodiscard]] inline std::string to_line(const StreamItem& item) {
+    using namespace detail;
     return std::visit(
         overloaded{
             [](const Joined&) { return std::string(R"({"joined": true})"); },
-            [](const Change& change) {
-                return "{" + detail::body_line(change) +
-                       ", \"facts\": " + (change.facts ? detail::json_of(*change.facts) : "null") +
-                       ", \"t\": " + detail::json_of(change.time_ms) + "}";
-            },
-            [](const Lost& lost) {
-                return R"({"lost": )" + to_json(lost.body) +
-                       ", \"id\": " + detail::json_of(lost.id) +
-                       ", \"facts\": " + (lost.facts ? detail::json_of(*lost.facts) : "null") +
-                       ", \"t\": " + detail::json_of(lost.time_ms) + "}";
-            },
+            [](const Change& change) { return item_line(body_keys(change), change); },
+            [](const Lost& lost) { return item_line(event_keys("lost", lost.body, lost.id), lost); },
             [](const Survived& survived) {
-                return R"({"survived": )" + to_json(survived.body) +
-                       ", \"id\": " + detail::json_of(survived.id) + ", \"facts\": " +
-                       (survived.facts ? detail::json_of(*survived.facts) : "null") +
-                       ", \"t\": " + detail::json_of(survived.time_ms) + "}";
+                return item_line(event_keys("survived", survived.body, survived.id), survived);
             },
             [](const Stale&) { return std::string(R"({"stale": true})"); },
             [](const Current&) { return std::string(R"({"current": true})"); },
             [](const Vanished& gone) {
-                return R"({"removed": {"application": )" + detail::json_string(gone.application) +
-                       ", \"process\": " + detail::json_string(gone.process) + "}}";
+                return std::format(R"({{"removed": {{"application": {}, "process": {}}}}})",
+                                   json_string(gone.application), json_string(gone.process));
             },
             [](const Gap& gap) {
-                return R"({"gap": [)" + detail::json_string(gap.header) + ", " +
-                       detail::json_of(gap.first) + ", " + detail::json_of(gap.last) + "]}";
+                return std::format(R"({{"gap": [{}, {}, {}]}})", json_string(gap.header), gap.first,
+                                   gap.last);
             },
             [](const Missed& missed) {
-                return R"({"missed": {"address": )" + detail::json_string(missed.address) +
-                       ", \"boot\": " + detail::json_string(missed.boot) +
-                       ", \"first\": " + detail::json_of(missed.first) +
-                       ", \"last\": " + detail::json_of(missed.last) + "}}";
+                return std::format(
+                    R"({{"missed": {{"address": {}, "boot": {}, "first": {}, "last": {}}}}})",
+                    json_string(missed.address), json_string(missed.boot), missed.first,
+                    missed.last);
             },
         },
         item);
