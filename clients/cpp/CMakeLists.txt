@@ -13,7 +13,7 @@ set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 # A project that includes this one with add_subdirectory gets only the library.
 option(SUPVISORS_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)
-option(SUPVISORS_FUZZ "Build the fuzzers, which need clang" OFF)
+option(SUPVISORS_FUZZ "Build the fuzzers, which need clang and libc++" OFF)
 option(SUPVISORS_WERROR "Treat compiler warnings as errors" OFF)
 set(SUPVISORS_SANITIZERS "" CACHE STRING "Sanitizers of what is built: address,undefined")
 
