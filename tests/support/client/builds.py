@@ -9,7 +9,7 @@ import fcntl
 import functools
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -47,12 +47,12 @@ def run(*command: str | Path, stdin: str | None = None) -> str:
     return done.stdout
 
 
-def build(name: str, *options: str) -> Path:
+def build(name: str, *options: str, targets: Sequence[str] = ("all",)) -> Path:
     """Build the C++ client with warnings as errors, in a folder that is reused between runs."""
     folder = FOLDER / name
     with build_lock(name):
         run("cmake", "-S", SOURCE, "-B", folder, "-DSUPVISORS_WERROR=ON", *options)
-        run("cmake", "--build", folder, "--parallel", "2")
+        run("cmake", "--build", folder, "--parallel", "2", "--target", *targets)
     return folder
 
 
@@ -63,12 +63,14 @@ def build_release() -> Path:
 
 
 def build_sanitized() -> Path:
-    """Build everything with the sanitizers for addresses and undefined behaviour."""
+    """Build the programs that the tests run under the sanitizers."""
     return build(
         "cpp-sanitized",
         "-DCMAKE_BUILD_TYPE=Debug",
         "-DSUPVISORS_TESTS=ON",
-        "-DSUPVISORS_SANITIZERS=address,undefined",
+        # In GCC, "undefined" does not include float-cast-overflow.
+        "-DSUPVISORS_SANITIZERS=address,undefined,float-cast-overflow",
+        targets=("event_tests", "decode_lines", "print_events"),
     )
 
 
