@@ -103,6 +103,11 @@ TEST_CASE("receive returns at its timeout, and not before") {
     CHECK(std::chrono::steady_clock::now() - start >= 50ms);
 }
 
+TEST_CASE("the longest timeout does not overflow the clock") {
+    CHECK(supvisors::event::detail::deadline_after(std::chrono::milliseconds::max()) ==
+          std::chrono::steady_clock::time_point::max());
+}
+
 TEST_CASE("a signal ends the wait") {
     static_assert(noexcept(std::declval<Subscriber&>().received()));
     Subscriber subscriber(Publisher().port());

@@ -230,7 +230,9 @@ private:
         return std::nullopt;
     }
     const auto now = Connection::Clock::now();
-    const auto longest = Connection::Clock::time_point::max() - now;
+    // Compare in milliseconds, because a long timeout would overflow the clock's nanoseconds.
+    const auto longest =
+        std::chrono::floor<std::chrono::milliseconds>(Connection::Clock::time_point::max() - now);
     return timeout >= longest ? Connection::Clock::time_point::max() : now + timeout;
 }
 
