@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import graphlib
+from importlib import import_module
 
 import pytest
 
@@ -43,6 +45,18 @@ def test_imports_follow_the_table() -> None:
         for module, source in modules.items()
         for fault in forbidden_imports(module, source, modules)
     ] == []
+
+
+def test_only_commands_import_lazily_and_only_modules_that_they_name_in_an_import() -> None:
+    """A daemon outlives an upgrade, after which it would load a module of the other version."""
+    declaring = {name: text for name, text in sources().items() if "__lazy_modules__" in text}
+    assert declaring
+    for name, text in declaring.items():
+        assert name.startswith("supvisors.cli."), name
+        nodes = ast.parse(text).body
+        imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
+        imported |= {node.names[0].name for node in nodes if isinstance(node, ast.Import)}
+        assert set(import_module(name).__lazy_modules__) <= imported, name
 
 
 def test_no_modules_import_each_other() -> None:

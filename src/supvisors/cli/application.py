@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+# Only an internal error needs it.
+__lazy_modules__ = ["traceback"]
+
 import errno
 import gc
 import os

@@ -41,13 +41,16 @@ def imported(*arguments: str) -> set[str]:
                 "supvisors.plugin",
             ],
         ),
+        (["supvisors.cli", "why", "x", "-c", "missing.conf"], 34, ["supvisors.core", "zmq"]),
+        (["supvisors.cli", "history", "-c", "missing.conf"], 35, ["asyncio", "zmq"]),
+        (["supvisors.cli", "events", "--help"], math.inf, ["supvisors.core.core"]),
         (
             ["supvisors.agent"],
             math.inf,
             ["rich", "click", "supervisor", "supvisors.cli", "supvisors.agent.relay", "nats"],
         ),
     ],
-    ids=["help", "status", "agent"],
+    ids=["help", "status", "why", "history", "events", "agent"],
 )
 def test_each_entry_point_imports_no_banned_module_and_few_supvisors_modules(
     arguments: list[str], ours_max: float, banned: list[str]

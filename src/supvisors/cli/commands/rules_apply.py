@@ -2,6 +2,16 @@
 
 from __future__ import annotations
 
+# `supvisors rules show` loads this module too, and reads no configuration.
+__lazy_modules__ = [
+    "supvisors.cli.setup",
+    "supvisors.cli.setup.health_checks",
+    "supvisors.cli.setup.section",
+    "supvisors.cli.setup.supervisor_conf",
+    "supvisors.config",
+    "supvisors.rules",
+]
+
 import contextlib
 import os
 from collections.abc import Sequence

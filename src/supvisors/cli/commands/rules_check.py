@@ -2,6 +2,14 @@
 
 from __future__ import annotations
 
+# `supvisors rules show` loads this module too, and reads no configuration.
+__lazy_modules__ = [
+    "supvisors.cli.commands.check",
+    "supvisors.cli.setup",
+    "supvisors.cli.setup.config_checks",
+    "supvisors.cli.setup.section",
+]
+
 import json
 from collections.abc import Sequence
 from pathlib import Path

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+# Only `--verbose` shows the rule.
+__lazy_modules__ = ["supvisors.cli.commands.rules"]
+
 import json
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+# Only a configuration of classic Supvisors needs it, and it imports the core.
+__lazy_modules__ = ["supvisors.cli.setup.section"]
+
 import click
 
 from supvisors.cli.errors import print_notice

@@ -5,6 +5,9 @@ Ctrl-C, SIGTERM, the `--seconds` limit and a closed output pipe are normal ways 
 
 from __future__ import annotations
 
+# `supvisors history` uses only the parser of times.
+__lazy_modules__ = ["asyncio", "supvisors.cli.remote.reachability", "supvisors.client"]
+
 import asyncio
 import contextlib
 import re
