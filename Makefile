@@ -147,9 +147,9 @@ fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
 
 fuzz-clients:  ## fuzz the decoders of the C++ client (SECONDS=600), then of the Java client (20 minutes)
 	@sh $(SETUP) cpp
-	@sh $(SETUP) sanitizers
+	@sh $(SETUP) fuzzer
 	@sh $(SETUP) java
-	cmake -S clients/cpp -B build/cpp-fuzz -DCMAKE_CXX_COMPILER=clang++ -DSUPVISORS_EXAMPLES=OFF \
+	cmake -S clients/cpp -B build/cpp-fuzz -DCMAKE_CXX_COMPILER=clang++-22 -DSUPVISORS_EXAMPLES=OFF \
 	  -DSUPVISORS_FUZZ=ON -DSUPVISORS_WERROR=ON -DSUPVISORS_SANITIZERS=address,undefined
 	cmake --build build/cpp-fuzz
 	$(PYTHON) clients/cpp/fuzz/seeds.py wire build/cpp-fuzz/corpus

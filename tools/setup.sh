@@ -4,7 +4,8 @@
 #   setup.sh run   .venv with supvisors and its dependencies
 #   setup.sh dev   the same, plus the Python tools for `make check` and `make test`
 #   setup.sh cpp   the libraries of the C++ client; checks for GCC 16 and CMake 4.4
-#   setup.sh sanitizers  clang with its sanitizers, and valgrind
+#   setup.sh sanitizers  valgrind; GCC has the sanitizers
+#   setup.sh fuzzer  clang 22 and libFuzzer, for `make fuzz-clients`
 #   setup.sh java  checks for JDK 25 and Maven 3.10
 #   setup.sh ui  Chromium, and the npm packages of the web UI (these need Node.js 26)
 #   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
@@ -173,15 +174,11 @@ has_cpp_libraries() {
         g++ -E -x c++ - >/dev/null 2>&1
 }
 
-# clang with the libraries of its sanitizers and of libFuzzer, which Debian keeps apart.
+# clang with libFuzzer and a standard library that has C++23, which Debian keeps apart.
 has_clang() {
-    echo 'int main() {}' |
-        clang++ -fsanitize=address,undefined -x c++ - -o /dev/null >/dev/null 2>&1
-}
-
-install_clang() {
-    debian clang &&
-        debian "libclang-rt-$(clang -dumpversion | cut -d. -f1)-dev"
+    echo 'extern "C" int LLVMFuzzerTestOneInput(const char*, unsigned long) { return 0; }' |
+        clang++-22 -include format -std=c++23 -stdlib=libc++ -fsanitize=fuzzer,address,undefined \
+            -x c++ - -Wl,-lstdc++ -o /dev/null >/dev/null 2>&1
 }
 
 PEERS=build/peers
@@ -287,9 +284,12 @@ cpp)
     has_cpp_libraries || debian $packages && has_cpp_libraries ||
         fail "the libraries of the C++ client are missing; as root, run 'apt-get install $packages'"
     ;;
-sanitizers)
-    has_clang || install_clang && has_clang || say "clang or its sanitizer libraries are missing"
-    ensure valgrind valgrind
+sanitizers) ensure valgrind valgrind ;;
+fuzzer)
+    packages="clang-22 libclang-rt-22-dev libc++-22-dev libc++abi-22-dev"
+    # shellcheck disable=SC2086
+    has_clang || debian $packages && has_clang ||
+        fail "clang 22 or its libraries are missing; as root, run 'apt-get install $packages'"
     ;;
 java) require_java ;;
 ui)
@@ -347,5 +347,5 @@ failover)
     ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | ansible | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR | debian-python DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | sanitizers | fuzzer | java | net | http | ui | firefox | package | ansible | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR | debian-python DIR" ;;
 esac

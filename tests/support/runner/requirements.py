@@ -144,7 +144,6 @@ REQUIREMENTS = {
         "install GCC 16 and CMake 4.4, then "
         + _apt("pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"),
     ),
-    "clang": Requirement(_programs("clang++"), _apt("clang libclang-rt-dev")),
     "valgrind": Requirement(_programs("valgrind"), _apt("valgrind")),
     "chromium": Requirement(
         lambda: any(map(find_program, ("chromium", "chromium-headless-shell"))),
