@@ -125,7 +125,7 @@ require_python() {
 
 require_java() {
     require JDK 25 "install it from https://adoptium.net or conda-forge (openjdk), and add it to the PATH" javac --version &&
-        require Maven 3.10 "install it from https://maven.apache.org, and add it to the PATH" mvn --version
+        require Maven 3.10 "unpack Apache's binary archive, and add its bin directory to the PATH" mvn --version
 }
 
 require_cpp() {

@@ -19,15 +19,9 @@ runs:
         distribution: temurin
         java-version: 25
     - uses: mamba-org/setup-micromamba@v2
-    - name: Install Maven
-      env:
-        VERSION: 3.10.3
-      run: |
-        curl --fail --silent --show-error \
-          "https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/$VERSION/apache-maven-$VERSION-bin.tar.gz" |
-          tar --extract --gzip --directory /opt
-        echo "/opt/apache-maven-$VERSION/bin" >>"$GITHUB_PATH"
-      shell: bash
+    - uses: stCarolas/setup-maven@v5
+      with:
+        maven-version: 3.10.3
     # With --sysroot, this GCC finds Debian's headers and libraries. Its programs need its own libstdc++.
     - name: Install GCC and CMake
       run: |
