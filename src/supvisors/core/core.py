@@ -49,6 +49,7 @@ from supvisors.core.protocol.inputs import (
     MasterRequest,
     NameMessageReceived,
     NatsLink,
+    OtherVersionReceived,
     PeerSnapshot,
     ProbeReport,
     ProcessChanged,
@@ -803,11 +804,13 @@ class Core:
         self._coordinator.changed |= peer.as_set
         if self._coordinator.handle_removal_notice(peer, input_) and self._member is not None:
             self._member.invalidate()  # a response will show that it has been added again
+        if isinstance(input_, OtherVersionReceived):
+            self._coordinator.probes.note_other_version(peer)
         self._dispatch_peer_input(peer, input_)
 
     def _dispatch_peer_input(self, peer: Address, input_: BusInput) -> None:
         match input_:
-            case RemovalReported():
+            case RemovalReported() | OtherVersionReceived():
                 pass
             case HeartbeatReceived() if self._member is not None:
                 self._membership.heartbeat(peer, input_)

@@ -39,6 +39,7 @@ from supvisors.core.protocol.inputs import (
     HeartbeatReceived,
     HistoryReceived,
     LinkCut,
+    OtherVersionReceived,
     SnapshotReceived,
     StreamGap,
     StreamRecord,
@@ -878,9 +879,9 @@ def test_a_peer_with_another_bus_version_is_rejected_until_the_versions_match(
         codec.encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(1, SupvisorsState.OPERATION)))
     )
     beta.ask("alpha", codec.encode(StreamRequest(1, "alpha", "b1")))
-    driver.until(lambda: sum(alpha.bus.counts.values()) == 2 or alpha.facts)
+    driver.until(lambda: sum(alpha.bus.counts.values()) == 2)
     assert dict(alpha.bus.counts) == {("beta", "incompatible protocol version"): 2}
-    assert (alpha.facts, beta.answers) == ([], [])
+    assert (alpha.facts, beta.answers) == ([OtherVersionReceived("beta")], [])
     error = str(alpha.bus.version_errors["beta"])
     assert f"beta are rejected because it uses bus version {version} " in error
     assert f"alpha uses bus version {VERSION}. Hint: " in error

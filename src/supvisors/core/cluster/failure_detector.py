@@ -128,9 +128,15 @@ class FailureDetector:
     def is_certain(self, peer: Address) -> bool:
         """Return whether there is no sign that a host is still alive.
 
-        A host that is isolated or has sent a leave notice always counts as gone.
+        A host that is isolated always counts as gone.
         """
-        if peer.state in ISOLATED_STATES or peer.has_left:
+        if peer.state in ISOLATED_STATES:
+            return True
+
+        # During an upgrade, a host can return from a restart with a version that we cannot read.
+        if self._probes.uses_other_version(peer):
+            return False
+        if peer.has_left:
             return True
 
         if peer.state is not AddressState.SILENT or self._quorum_s is None:

@@ -2,7 +2,8 @@
 
 An agent can be stopped, killed or unable to start while its supervisord and all programs keep
 running. If heartbeats stop, supervisord itself is therefore probed before the host is declared
-lost. A response from before the last heartbeat is ignored.
+lost. A response from before the last heartbeat is ignored. A message of another bus version counts
+as a response, because the port or the secret of that version's probe may be unknown here.
 
 Only the master, the next host in the list and agents without a master send probes, so the cost does
 not grow with the square of the cluster size. Times are in seconds.
@@ -11,7 +12,7 @@ not grow with the square of the cluster size. Times are in seconds.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core.protocol.inputs import ProbeReport
@@ -40,12 +41,14 @@ class _ProbeState:
         asked_s: when the current series of probes began, or None if it is not being probed.
         alive_s: when it last responded.
         gone_s: when its port refused a connection, if that was after its last response.
+        other_version_s: when its agent last sent a message of another bus version.
         last: its last response, which describes the state of its agent.
     """
 
     asked_s: float | None = None
     alive_s: float = NEVER
     gone_s: float = NEVER
+    other_version_s: float = NEVER
     last: ProbeReport | None = None
 
 
@@ -163,19 +166,33 @@ class LivenessProbes:
                 ("why", report.why or None),
             )
 
+    def note_other_version(self, peer: Address) -> None:
+        """Record that a peer's agent has just sent a message of another bus version."""
+        self._known.setdefault(peer.name, _ProbeState()).other_version_s = self._clock.now
+        self.responding |= peer.as_set
+
+    def uses_other_version(self, peer: Address) -> bool:
+        """Return whether a peer sends messages of another bus version instead of heartbeats."""
+        probe = self._known.get(peer.name)
+        return probe is not None and self._is_fresh(peer, probe.other_version_s)
+
+    def _is_fresh(self, peer: Address, sign_s: float) -> bool:
+        return peer.liveness.received_s < sign_s and self._clock.now < sign_s + self._inactivity_s
+
     def latest_response(self, peer: Address) -> ProbeReport | None:
         """Return a supervisord's reply to a liveness probe, or None if there is no recent one.
 
         A reply from before the host's last heartbeat is ignored.
         """
         probe = self._known.get(peer.name)
-        if probe is None or peer.has_left or probe.gone_s > NEVER:
+        if probe is None:
             return None
-        is_fresh = (
-            peer.liveness.received_s < probe.alive_s
-            and self._clock.now < probe.alive_s + self._inactivity_s
-        )
-        return probe.last if is_fresh else None
+
+        is_valid = not peer.has_left and probe.gone_s == NEVER
+        response = probe.last if is_valid and self._is_fresh(peer, probe.alive_s) else None
+        if self.uses_other_version(peer):
+            return replace(response or ProbeReport(peer.name, "lives"), agent="incompatible")
+        return response
 
     def ended_runs(self) -> Iterator[tuple[str, ProgramReport]]:
         """Yield the ended runs that the supervisords of silent hosts list, each with its host."""
@@ -192,7 +209,9 @@ class LivenessProbes:
     def last_sign_s(self, peer: Address) -> float:
         """Return when a host last showed a sign of life, or when the wait for it began."""
         probe = self._known.get(peer.name, _ProbeState())
-        return max(probe.alive_s, peer.liveness.received_s, peer.liveness.unknown_s)
+        return max(
+            probe.alive_s, probe.other_version_s, peer.liveness.received_s, peer.liveness.unknown_s
+        )
 
     def is_dead(self, peer: Address) -> bool:
         """Return whether a host's supervisord has refused a probe since the last heartbeat.

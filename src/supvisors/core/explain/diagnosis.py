@@ -451,6 +451,9 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
         case "refused":
             how = f"failed to start: {away.why}"
             hint = "fix the error on that host, then run 'supervisorctl start supvisors'"
+        case "incompatible":
+            how = "running with another bus version"
+            hint = "install the same version of Supvisors on all hosts"
         case "dies":
             how = f"it keeps crashing: {away.why}"
             hint = "run 'supervisorctl tail supvisors' on that host to see why"

@@ -363,6 +363,13 @@ class LinkCut:
 
 
 @immutable
+class OtherVersionReceived:
+    """A peer has sent a message of another bus version, which shows only that it is alive."""
+
+    address: str
+
+
+@immutable
 class RemovalReported:
     """A peer has rejected a connection because this host was removed from the cluster."""
 
@@ -396,7 +403,8 @@ class ProbeReport:
         boot: the boot ID of the supervisord that responded.
         agent: the state of its agent: it `runs`, was `stopped` by an operator, has `refused` its
             options, or `dies` repeatedly. `orphaned` means that supervisord is dead, and that the
-            agent responds on behalf of the programs that still run.
+            agent responds on behalf of the programs that still run. `incompatible` means that the
+            agent uses another bus version.
         why: for `refused`, the configuration error in one line.
         ended: runs that have finally ended since the agent went down.
     """
@@ -404,7 +412,7 @@ class ProbeReport:
     address: str
     answer: Literal["lives", "gone", "silent"]
     boot: str = ""
-    agent: Literal["", "runs", "stopped", "refused", "dies", "orphaned"] = ""
+    agent: Literal["", "runs", "stopped", "refused", "dies", "orphaned", "incompatible"] = ""
     why: str = ""
     ended: tuple[ProgramReport, ...] = ()
 
@@ -650,6 +658,7 @@ BusInput = (
     | SnapshotReceived
     | HistoryReceived
     | LinkCut
+    | OtherVersionReceived
     | RemovalReported
     | CallReceived
     | CallResultReceived

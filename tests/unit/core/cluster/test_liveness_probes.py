@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Literal
 
 import pytest
 
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
-from supvisors.core.protocol.inputs import ProbeReport
+from supvisors.core.protocol.inputs import OtherVersionReceived, ProbeReport
 from supvisors.core.protocol.messages import AbsentPeer, Fence, HostLost, Vote
 from supvisors.core.protocol.outputs import AppendRecord, MonitorProbes, ProbeTarget, SendHeartbeat
 from supvisors.domain.model import AddressState as A
@@ -47,6 +48,25 @@ def test_master_connects_to_all_probe_ports_and_probes_only_unreachable_hosts() 
     assert of(MonitorProbes, cluster.outputs) == [
         MonitorProbes((held[0], replace(held[1], ask=True)))
     ]
+
+
+@pytest.mark.parametrize("answer", ["silent", "gone"])
+def test_host_of_another_bus_version_is_lost_only_after_its_messages_end(
+    answer: Literal["silent", "gone"],
+) -> None:
+    """Its supervisord has restarted with a new secret, or has its probe on another port."""
+    cluster = with_probes()
+    fall_silent(cluster, "gamma")
+    for _ in range(60):
+        cluster.handle_input(OtherVersionReceived("gamma"))
+        cluster.handle_input(ProbeReport("gamma", answer))
+        cluster.seconds(1)
+    assert lost(cluster) == []
+    notices = cluster.core.view().notices
+    assert ["bus version" in each.title for each in notices if each.code == "agent_down"] == [True]
+
+    cluster.seconds(15)
+    assert lost(cluster) == ["gamma"]
 
 
 def third_in_line() -> Stage:
