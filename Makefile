@@ -29,7 +29,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-debian-python test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-debian-python test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock state-sample lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -193,6 +193,9 @@ audit:  ## look up the bundled libraries in the OSV vulnerability database (need
 lock: $(DEV)  ## write requirements.lock with exact versions and hashes; ARGS="--upgrade" updates them
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	  --custom-compile-command "make lock" --extra all --output-file requirements.lock pyproject.toml $(ARGS)
+
+state-sample: $(DEV) setup-net  ## record the sample of stored state, after a change of a stored type (needs root)
+	$(BIN)/python -m tests.support.formats.record_sample .venv unreleased
 
 lock-java:  ## write the checksums of Maven's downloads to clients/java/checksums.txt (several minutes)
 	@sh $(SETUP) java

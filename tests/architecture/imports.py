@@ -58,6 +58,7 @@ ALLOWED = {
     "domain.schedule": _allow("", "cronsim", PURE | {"datetime", "zoneinfo"}),
     "text": _allow(),
     "files": _allow(),
+    "formats": _allow("domain.notice files"),
     "supervision": _allow("files text domain.patterns domain.runs domain.sections"),
     "config": _allow(
         "domain files text supervision", standard=PURE | {"hashlib", "shlex", "urllib"}
@@ -125,14 +126,17 @@ ALLOWED = {
     "daemon": _allow("api config domain.notice files text supervision", "psutil"),
     "keys": _allow("files text supervision daemon", "zmq"),
     "storage": _allow(
-        "api config core.plausibility core.protocol keys domain files text supervision daemon",
+        "api config core.plausibility core.protocol keys domain files formats text supervision "
+        "daemon",
         "msgspec",
     ),
     "bus": _allow(
-        "core.plausibility core.protocol keys domain storage.table_format daemon",
+        "core.plausibility core.protocol keys domain formats storage.table_format daemon",
         "msgspec nats zmq",
     ),
-    "journal": _allow("core.protocol.messages core.protocol.outputs domain daemon wire", "msgspec"),
+    "journal": _allow(
+        "core.protocol.messages core.protocol.outputs domain formats daemon wire", "msgspec"
+    ),
     "publisher": _allow(
         "bus.zmq.curve core.protocol.messages core.protocol.outputs journal keys domain "
         "daemon utils wire",
@@ -145,7 +149,7 @@ ALLOWED = {
     ),
     "plugin": _allow(
         "api.roles api.table domain.deployments domain.notice domain.runs domain.sections "
-        "files text supervision",
+        "files formats text supervision",
         "supervisor",
     ),
     "supervisorctl": _allow("api.table files text", "supervisor"),
@@ -153,12 +157,12 @@ ALLOWED = {
     "floating_ip": _allow(),
     "agent": _allow(
         "api bus config core journal keys domain publisher rules "
-        "files text supervision storage daemon wire",
+        "files formats text supervision storage daemon wire",
         "msgspec psutil zmq",
     ),
     "client": _allow("api domain files text supervision utils wire", "supervisor zmq"),
     "web": _allow(
-        "api client config domain files text supervision storage.tokens daemon wire",
+        "api client config domain files formats text supervision storage.tokens daemon wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
     "cli.recording": _allow(

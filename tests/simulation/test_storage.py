@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import zlib
 from collections.abc import Iterator
 
 import pytest
@@ -19,7 +20,7 @@ from supvisors.core.protocol.inputs import (
     TableStreamWritten,
 )
 from supvisors.core.protocol.outputs import SaveTable, SendTableMessage, TableStreamOutput
-from supvisors.core.protocol.records import ApplicationRecord
+from supvisors.core.protocol.records import ApplicationRecord, HostRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.daemon.log import Log
 from supvisors.domain.model import Topology
@@ -167,11 +168,7 @@ def test_nats_master_commits_again_after_every_copy_of_the_table_is_lost() -> No
     cluster = TableWorld(stream=Stream())
     cluster.commit(FIRST)
     cluster.pass_time(1.0)
-    cluster.cut_power(*cluster.hosts)
-    cluster.nats.table = Stream()
-    for host in cluster.hosts.values():
-        host.disk.erase(is_noticed=True)
-    cluster.start(*cluster.hosts)
+    lose_every_table(cluster)
     cluster.commit(SECOND)
     assert has(cluster.master, SECOND)
 
@@ -188,6 +185,30 @@ def test_deleted_stream_is_restored_from_the_newest_copy(stream: RealStream) -> 
     cluster.start(*cluster.hosts)
     assert cluster.master.host.address != "gamma"
     assert has(cluster.master, FIRST)
+
+
+@pytest.mark.slow
+def test_stream_of_a_newer_format_is_left_unchanged(
+    stream: RealStream, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def message_count() -> int:
+        request = api_request(stream.connection, api("INFO", "sv_supvisors_table"), b"")
+        return stream.loop.run_until_complete(request).state.messages
+
+    def encode_newer(_batch: object) -> bytes:
+        return zlib.compress(b'{"format": 99}')
+
+    cluster = TableWorld(stream=stream)
+    with monkeypatch.context() as patch:
+        patch.setattr("supvisors.bus.nats.table_stream.encode_batch", encode_newer)
+        cluster.commit(FIRST)
+    cluster.cut_power(*cluster.hosts)
+    before = message_count()
+    cluster.start(*cluster.hosts)
+    cluster.pass_time(2.0)
+    cluster.wait(lambda: "it has format 99" in cluster.warnings("alpha"))
+    cluster.pass_time(5.0)
+    assert (cluster.masters(), message_count()) == ([], before)
 
 
 @pytest.mark.slow
@@ -272,8 +293,52 @@ def test_cluster_continues_with_the_last_surviving_table_once_all_directors_resp
         cluster.hosts[name].disk.erase(is_noticed=True)
     cluster.start("beta", "gamma")
     cluster.write(SECOND)
-    cluster.wait(lambda: "voters_replaced" in cluster.codes("alpha"))
+    cluster.wait(lambda: "table_incomplete" in cluster.codes("alpha"))
     assert has(cluster.master, FIRST)
+
+
+def lose_every_table(cluster: TableWorld) -> None:
+    cluster.cut_power(*cluster.hosts)
+    cluster.nats.table = Stream()
+    for host in cluster.hosts.values():
+        host.disk.erase(is_noticed=True)
+    cluster.start(*cluster.hosts)
+    cluster.pass_time(2.0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("count", "uses_nats"), [(2, False), (3, False), (3, True)])
+def test_master_does_not_act_without_the_table_until_an_operator_accepts_that(
+    count: int, uses_nats: bool
+) -> None:
+    cluster = TableWorld(count, Stream() if uses_nats else None)
+    assert not cluster.master.core.table.is_incomplete, "a new cluster starts by itself"
+    lose_every_table(cluster)
+    cluster.wait(lambda: all("table_incomplete" in cluster.codes(name) for name in cluster.hosts))
+
+    # The hosts now have a table again, so only its mark shows the loss to the next master.
+    cluster.pass_time(2.0)
+    cluster.cut_power(*cluster.hosts)
+    cluster.start(*cluster.hosts)
+    cluster.pass_time(20.0)
+    assert "table_incomplete" in cluster.codes("beta")
+    assert not [record for record in cluster.master.core.table if isinstance(record, HostRecord)]
+
+    cluster.operators._send("beta", None, "recover_quorum")
+    cluster.wait(lambda: not any("table_incomplete" in cluster.codes(n) for n in cluster.hosts))
+    cluster.wait(lambda: any(isinstance(each, HostRecord) for each in cluster.master.core.table))
+
+
+@pytest.mark.slow
+def test_one_recovery_is_enough_if_the_last_host_has_also_lost_its_table() -> None:
+    cluster = TableWorld()
+    cluster.cut_power(*cluster.hosts)
+    cluster.hosts["gamma"].disk.erase(is_noticed=True)
+    cluster.start("gamma")
+    cluster.pass_time(2.0)
+    cluster.wait(lambda: cluster.agent("gamma").view.needs_recovery)
+    cluster.agent("gamma").handle_input(RecoverQuorum())
+    assert not cluster.master.core.table.is_incomplete
 
 
 @pytest.mark.slow

@@ -296,9 +296,12 @@ class Agent:
         """
         table = self._table_writer.load() if self._table_writer is not None else None
         started = self._records.load(self._events.journal_incarnations)
+        is_only_copy_lost = table is not None and table.is_lost and len(self._config.roster) == 1
+        stops = self._records.load_stops() if is_only_copy_lost else ()
         self.handle(
             dataclasses.replace(
                 started,
+                desired=(*started.desired, *stops),
                 roster=self._config.roster,
                 table=table,
                 reports=tuple(filter(is_valid_saved_report, started.reports)),

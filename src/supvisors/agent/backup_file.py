@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors import __version__
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.bus.validation import InvalidValueError, check_backup
 from supvisors.core.operators.backups import Backups, RestorePlan
@@ -17,6 +18,7 @@ from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.protocol.messages import Backup
 from supvisors.core.protocol.records import without_defaults
+from supvisors.core.replication.table import TABLE_INCOMPLETE
 
 FORMAT: Final = "supvisors-backup"
 VERSION: Final = 1
@@ -27,6 +29,7 @@ class _File(msgspec.Struct):
     version: int
     sha256: str
     content: dict[str, Any]
+    written_by: str = ""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,6 +41,9 @@ class BackupFile:
 
     def make(self) -> str:
         """Return the text of a backup file with the current state of the cluster."""
+        # A nightly job would otherwise replace the last good backup with this state.
+        if self.backups.is_table_incomplete:
+            raise CommandRejectedError("FAILED", f"no backup was made: {TABLE_INCOMPLETE}")
         return encode(self._current())
 
     def plan(self, text: str, *, is_forced: bool) -> tuple[Backup, RestorePlan]:
@@ -60,7 +66,8 @@ class BackupFile:
 def encode(backup: Backup) -> str:
     """Return the text of a backup file, which is JSON."""
     content = without_defaults(backup)
-    return json.dumps(msgspec.to_builtins(_File(FORMAT, VERSION, _checksum(content), content)))
+    file = _File(FORMAT, VERSION, _checksum(content), content, __version__)
+    return json.dumps(msgspec.to_builtins(file))
 
 
 def decode(text: str) -> Backup:
@@ -74,6 +81,13 @@ def decode(text: str) -> Backup:
 
     if file.format != FORMAT:
         raise _rejected("it is not a Supvisors backup")
+    if file.version > VERSION:
+        needed = f"Supvisors {file.written_by} or later" if file.written_by else "a later version"
+        text = (
+            f"nothing was restored, because the file has format version {file.version}, and this "
+            f"host reads {VERSION}. Hint: install {needed}"
+        )
+        raise CommandRejectedError("INCORRECT_PARAMETERS", text)
     if file.version != VERSION:
         raise _rejected(f"it has format version {file.version}, and this host reads {VERSION}")
 

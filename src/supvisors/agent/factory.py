@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import os
 import secrets
 
 import zmq
@@ -49,9 +50,11 @@ from supvisors.core.protocol.inputs import (
     ProbeReport,
 )
 from supvisors.core.protocol.messages import Digests, HostSets
+from supvisors.daemon.atomic_file import write_file
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.daemon.receive_guard import ReceiveGuard, reserve_timer_signal
+from supvisors.formats.versions import WRITER_FILE, later_writer, own_writer_record
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.supervision import event_marker
 
@@ -188,7 +191,7 @@ async def _build(
         why_not_hosts=rules.why_not_hosts,
         probe_secret=liveness.secret,
     )
-    _open_event_marker(settings)
+    _mark_state_dir(settings.state_dir)
     events = await open_events(settings, hello, keys, log)
     events.hold()
 
@@ -231,11 +234,14 @@ async def _build(
     )
 
 
-def _open_event_marker(settings: Settings) -> None:
-    """Create the marker in a new `state_dir`. In an existing one, the plugin has opened it."""
-    if settings.state_dir is not None:
-        with contextlib.suppress(OSError):  # the journal reports a faulty disk
-            event_marker.mark_open(settings.state_dir)
+def _mark_state_dir(directory: str | None) -> None:
+    """Write the event marker, and the name of this version for an earlier one after a downgrade."""
+    if directory is None:
+        return
+    with contextlib.suppress(OSError):  # the journal reports a faulty disk
+        event_marker.mark_open(directory)  # in an existing directory, the plugin has opened it
+        if not later_writer(directory):
+            write_file(os.path.join(directory, WRITER_FILE), own_writer_record())
 
 
 def _start_receive_guard(config: CurrentConfig) -> ReceiveGuard:

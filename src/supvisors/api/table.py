@@ -393,7 +393,8 @@ _ROWS: Final = (
                 details="The host is then no longer outdated, until it misses another update."),
     CommandSpec("recover_quorum", _ADMIN, "POST /recover-quorum",
                 "Continue with the reachable directors after a majority is switched off or lost.",
-                details="Switch the missing hosts off first."),
+                details="Switch the missing hosts off first. After a loss of stored state, this "
+                "also lets the master start programs again."),
     CommandSpec("promote", _ADMIN, "POST /addresses/{name}/promote",
                 "Make a member a director, in a star or in NATS mode.", (_ADDRESS,), is_slow=True),
     CommandSpec("demote", _ADMIN, "POST /addresses/{name}/demote",

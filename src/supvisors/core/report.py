@@ -399,6 +399,7 @@ class SelfReport:
             quorum=self._coordinator.quorum.size,
             voters=tuple(a.name for a in self._addresses.of(self._coordinator.quorum.voters)),
             needs_recovery=self._coordinator.needs_recovery,
+            is_table_incomplete=self._coordinator.table.is_incomplete,
             why_no_master=str(why_no_master(self._coordinator)) if master is None else "",
             directors=self._directors.names,
             lease=self.lease(),

@@ -147,6 +147,7 @@ class ClusterView:
         notes: informational messages that need no action.
         quorum: how many of the voters a master needs.
         voters: the hosts that count for the quorum.
+        is_table_incomplete: the master waits for `cluster restore` or `cluster recover`.
         needs_recovery: `supvisors cluster recover` could restore the quorum at this host.
         why_no_master: the warning that explains the lack of a master, or '' if there is one.
         directors: the addresses that may become master; empty if every address may.
@@ -184,6 +185,7 @@ class ClusterView:
     lease: LeaseState | None = None
     voters: tuple[str, ...] = ()
     needs_recovery: bool = False
+    is_table_incomplete: bool = False
     is_partial: bool = False
     why_no_master: str = ""
     #: For each label, the hosts that have it, in roster order.

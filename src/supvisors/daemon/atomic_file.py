@@ -86,8 +86,8 @@ def _write_and_sync(name: str, data: bytes, directory_fd: int) -> None:
 def set_aside(path: str) -> str:
     """Rename a file that cannot be read to `NAME.damaged`, and return its new name.
 
-    If that name is taken, it gets a number from 2. After an upgrade and a downgrade between two
-    formats, the earlier copy is the only one with the original state.
+    If that name is taken, it gets a number from 2. The earlier copy may be the only one from which
+    an operator can repair the state.
 
     Raises:
         OSError: the file cannot be renamed.

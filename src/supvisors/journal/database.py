@@ -267,19 +267,17 @@ class Database(JournalReader):
             raise
 
 
-def set_aside(directory: str, *, is_damaged: bool = True) -> str:
-    """Rename a database that cannot be read, and return its new path.
+def set_aside(directory: str) -> str:
+    """Rename a corrupt database, and return its new path.
 
-    Args:
-        is_damaged: earlier damaged copies are deleted, so that a failing disk does not fill up with
-            them. Otherwise the database has another format, and is kept for its own version.
+    Earlier copies are deleted, so that a failing disk does not fill up with them.
 
     Raises:
         OSError: the files cannot be renamed.
     """
-    prefix = f"{NAME}.damaged-" if is_damaged else f"{NAME}.other-format-"
+    prefix = f"{NAME}.damaged-"
     for name in os.listdir(directory):
-        if is_damaged and name.startswith(prefix):
+        if name.startswith(prefix):
             os.unlink(os.path.join(directory, name))
 
     path = os.path.join(directory, NAME)

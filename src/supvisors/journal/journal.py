@@ -27,7 +27,7 @@ from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.notice import Notice
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
-from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry, JournalFormatError
+from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry
 from supvisors.journal.spool import NAMES, Spool, SpoolItem, parse_item
 from supvisors.journal.write_buffer import PendingHistory, WriteBuffer
 from supvisors.wire.requests import NUMBER_MAX
@@ -330,11 +330,9 @@ class Journal:
         return spool, history, safe
 
     def _set_aside(self, error: CorruptJournalError) -> None:
-        is_damaged = not isinstance(error, JournalFormatError)
-        aside = set_aside(self.directory, is_damaged=is_damaged)
-        problem = "is damaged" if is_damaged else "is from another version of Supvisors"
+        aside = set_aside(self.directory)
         facts = [("why", error), ("moved_to", aside)]
-        self._log.write("warn", f"the event journal {problem}; starting a new one", facts)
+        self._log.write("warn", "the event journal is damaged; starting a new one", facts)
 
     def _recover(self, spool: Spool) -> None:
         """Load the uncommitted events of a killed agent, and find the last sequence number."""

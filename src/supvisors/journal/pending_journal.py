@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
 import threading
 from collections.abc import Callable
@@ -10,6 +11,7 @@ from typing import Final, NamedTuple
 
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
+from supvisors.formats.versions import NewerFormatError
 from supvisors.journal import write_buffer
 from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
 from supvisors.journal.pages import Deliver, reraise
@@ -18,7 +20,7 @@ from supvisors.wire.dialect2 import Source
 from supvisors.wire.sync.watermarks import HighWatermarks
 
 #: The errors that `Journal()` raises if the disk is currently unusable.
-OPEN_ERRORS: Final = (OSError, sqlite3.Error, CorruptJournalError)
+OPEN_ERRORS: Final = (OSError, sqlite3.Error, CorruptJournalError, NewerFormatError)
 
 
 class _Buffered(NamedTuple):
@@ -93,20 +95,23 @@ class PendingJournal:
 
     def warnings(self) -> list[Notice]:
         """Return why the journal is not open, and how many events it will lack."""
-        found = [
-            Notice(
-                "journal_not_opened",
-                f"the event journal in {self.directory} cannot be opened ({self._error}), so "
-                "events cannot be replayed",
-                "free some disk space, or make the directory writable; the agent keeps retrying",
-            )
-        ]
+        found = [self._why_not_open()]
         if self.lost_count:
             title = (
                 f"{self.lost_count} events are missing from the event journal in {self.directory}"
             )
             found.append(Notice("journal_incomplete", title))
         return found
+
+    def _why_not_open(self) -> Notice:
+        if isinstance(self._error, NewerFormatError):
+            return self._error.notice(*os.path.split(self.directory), "events cannot be replayed")
+        return Notice(
+            "journal_not_opened",
+            f"the event journal in {self.directory} cannot be opened ({self._error}), so "
+            "events cannot be replayed",
+            "free some disk space, or make the directory writable; the agent keeps retrying",
+        )
 
     def close(self) -> None:
         """Try once more to open the journal, and call `on_open` at once if that succeeds."""

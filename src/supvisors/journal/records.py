@@ -19,6 +19,7 @@ import msgspec
 from msgspec import convert
 
 from supvisors.daemon.clock import wall_clock_ms
+from supvisors.formats.versions import check_format
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import Boot, Boots, Number
 from supvisors.wire.dialect2_decode import count_records
@@ -137,10 +138,6 @@ class CorruptJournalError(Exception):
     """The database file is corrupt or is not a journal."""
 
 
-class JournalFormatError(CorruptJournalError):
-    """The database has another `FORMAT`, so another version of Supvisors can still read it."""
-
-
 #: SQLite reports these as operational errors, but they indicate corruption, because our statements
 #: always match our schema.
 _CORRUPTION_MESSAGES: Final = re.compile("no such column|no column named|UTF-8|may not be modified")
@@ -176,6 +173,7 @@ class JournalReader:
 
     Raises:
         CorruptJournalError: the file is not a readable journal. Any method can raise this.
+        NewerFormatError: a later version has written it.
         sqlite3.OperationalError: the file cannot be opened.
     """
 
@@ -187,6 +185,7 @@ class JournalReader:
         try:
             with as_corruption():
                 self._reject_executable_schema()
+                self._reject_newer_format()
                 self._prepare()
                 self.identity = self._read_identity()
         except BaseException:
@@ -374,10 +373,17 @@ class JournalReader:
     def _prepare(self) -> None:
         self._db.execute("PRAGMA query_only = ON")
 
+    def _reject_newer_format(self) -> None:
+        """Raise `NewerFormatError` before anything is written to such a database."""
+        if self._scalar("SELECT count(*) FROM sqlite_master WHERE name = 'about'"):
+            found = self._scalar("SELECT max(format) FROM about")
+            if isinstance(found, int):
+                check_format(found, FORMAT)
+
     def _read_identity(self) -> str:
         about = self._db.execute("SELECT format, identity FROM about").fetchall()
         if len(about) != 1 or about[0][0] != FORMAT or not isinstance(about[0][1], str):
-            raise JournalFormatError(f"the database has an unsupported format: {about}")
+            raise CorruptJournalError(f"the database has an unsupported format: {about}")
         return str(about[0][1])
 
     def _scalar(self, statement: str, *parameters: object) -> Any:

@@ -7,6 +7,7 @@ The plugin reads `instructions.json` to prevent supervisord from starting progra
 
 from __future__ import annotations
 
+import contextlib
 import os
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
@@ -26,6 +27,7 @@ from supvisors.domain.model import AlarmStatus
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions
 from supvisors.files.reading import UnreadableFileError, read_whole
+from supvisors.formats.versions import NewerFormatError, check_format
 
 Record = TypeVar(
     "Record",
@@ -41,20 +43,19 @@ Record = TypeVar(
     AlarmStatus,
 )
 
-#: The version of the file format. A new field needs no new version, because readers ignore it.
+#: The format in which these files last changed; see `formats/versions.py`.
 VERSION: Final = 1
 #: A longer file is damaged: it has about 1 kB for each record of desired state.
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
+_INVALID: Final = (msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError)
 
 
 class StateError(Exception):
     """A state file cannot be read or written. The message is one line for the operator."""
 
-    def __init__(self, file: str, problem: str, hint: str) -> None:
-        super().__init__(" ".join(f"{file}: {problem}. {hint}.".split()))
-        self.file = file
-        title = " ".join(f"{file}: {problem}".split())
-        self.notice = Notice("state_file_error", title, as_hint(hint), file)
+    def __init__(self, notice: Notice) -> None:
+        super().__init__(str(notice))
+        self.notice = notice
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,6 +158,7 @@ class StateFile(Generic[Record]):
         self.directory = state_dir
         self._kind: RecordKind[Record] = kind
         self._path = os.path.join(state_dir, kind.file_name)
+        self._may_replace = False
 
     def load(self) -> tuple[Record, ...]:
         """Return the saved records, or none if the file does not exist.
@@ -168,18 +170,20 @@ class StateFile(Generic[Record]):
             return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
         except FileNotFoundError:
             return ()
+        except NewerFormatError as error:
+            raise self._newer(error) from error
         except UnreadableFileError as error:
             raise self._damaged(error.strerror) from error
         except OSError as error:
             raise self._disk_error("cannot be read", error, "read and write") from error
-        except (msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError) as error:
+        except _INVALID as error:
             raise self._damaged(error) from error
 
     def peek(self) -> tuple[Record, ...]:
         """Return the saved records, or none on any error. A damaged file is not renamed."""
         try:
             return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
-        except (OSError, msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError):
+        except (OSError, NewerFormatError, *_INVALID):
             return ()
 
     def save(self, records: tuple[Record, ...]) -> None:
@@ -188,6 +192,7 @@ class StateFile(Generic[Record]):
         Raises:
             StateError: the write failed, for example on a full disk. The previous file remains.
         """
+        self._check_may_replace()
         content = {"v": VERSION, self._kind.name: records}
         try:
             make_directory(self.directory)
@@ -195,9 +200,25 @@ class StateFile(Generic[Record]):
         except OSError as error:
             raise self._disk_error("cannot be written", error, "write") from error
 
+    def _check_may_replace(self) -> None:
+        """Before the first save, raise `StateError` if the file has a newer format."""
+        if self._may_replace:
+            return
+        try:
+            with contextlib.suppress(OSError, *_INVALID):
+                self._decoded(read_whole(self._path, FILE_BYTES_MAX))
+        except NewerFormatError as error:
+            raise self._newer(error) from error
+        self._may_replace = True
+
+    def _newer(self, error: NewerFormatError) -> StateError:
+        consequence = f"{self._kind.unknown}, and changes are not saved"
+        return StateError(error.notice(self.directory, self._kind.file_name, consequence))
+
     def _decoded(self, data: bytes) -> tuple[Record, ...]:
         content = msgspec.json.decode(data, type=dict[str, msgspec.Raw])
         version = msgspec.json.decode(content["v"], type=int)
+        check_format(version, VERSION)
         if version != VERSION:
             raise msgspec.ValidationError(f"its format is {version}, not {VERSION}")
 
@@ -215,16 +236,17 @@ class StateFile(Generic[Record]):
             new_name = set_aside(self._path)
         except OSError as error:
             raise self._disk_error("is damaged and cannot be renamed", error, "write") from error
-        return StateError(
-            self._path,
-            f"is damaged ({why}) or from another version of Supvisors, so it was renamed to "
-            f"{new_name}, and {self._kind.unknown}",
+        return self._error(
+            f"is damaged ({why}), so it was renamed to {new_name}, and {self._kind.unknown}",
             self._kind.hint,
         )
 
+    def _error(self, problem: str, hint: str) -> StateError:
+        title = " ".join(f"{self._path}: {problem}".split())
+        return StateError(Notice("state_file_error", title, as_hint(hint), self._path))
+
     def _disk_error(self, problem: str, error: OSError, action: str) -> StateError:
-        return StateError(
-            self._path,
+        return self._error(
             f"{problem} ({error.strerror})",
             f"Make sure that the disk is not full and that the agent's user can {action} files in "
             "this directory. Until then, changes to this file are lost if the agent restarts",

@@ -22,6 +22,8 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import (
     NO_STORED_RULES,
+    Cause,
+    CauseKind,
     DesiredState,
     DirectorRecord,
     RulesRecord,
@@ -108,6 +110,27 @@ class SavedRecords:
         return Started(
             fences, desired, journal_incarnations, absences, reports=self._reports.load()
         )
+
+    def load_stops(self) -> tuple[DesiredState, ...]:
+        """Return the stops and disables that were saved for the plugin, as desired state.
+
+        A single host has no other copy of them after the loss of its table. The file lacks the
+        count of a `scale`, so the processes above that count are returned as stopped.
+        """
+        records = []
+        for saved in self._instructions.load():
+            for each in saved.programs:
+                # The stop of a group is also in the entry of each program that it applies to.
+                if each.namespec.endswith(":*"):
+                    continue
+                stopped_at = each.stopped_at or (saved.timestamp if each.surplus_of else 0)
+                stop = Cause(stopped_at, CauseKind.STOP, subject=each.namespec)
+                disable = Cause(saved.timestamp, CauseKind.DISABLE, subject=each.namespec)
+                if stopped_at:
+                    records.append(DesiredState(each.namespec, stop=stop))
+                if each.is_disabled:
+                    records.append(DesiredState(each.namespec, disable=disable))
+        return self._plausible(tuple(records))
 
     def _plausible(self, records: tuple[Record, ...]) -> tuple[Record, ...]:
         """Omit records dated so far in the future that no later change could replace them."""

@@ -26,6 +26,7 @@ from supvisors.daemon.atomic_file import DAMAGED_SUFFIX, make_directory, set_asi
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.files.reading import read_whole
+from supvisors.formats.versions import FORMAT, NewerFormatError, check_format
 from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
 
 FILE_NAME: Final = "table.bin"
@@ -36,7 +37,9 @@ SLOW_S: Final = 2.0
 #: How long the warning about a damaged file is shown.
 NOTICE_S: Final = 600.0
 
-_MAGIC: Final = b"svtable2"
+#: The header begins with these bytes, and the digit of the format.
+_MAGIC_PREFIX: Final = b"svtable"
+_MAGIC: Final = b"%s%d" % (_MAGIC_PREFIX, FORMAT)
 _HEADER: Final = struct.Struct(">8sQ")
 _LENGTH: Final = struct.Struct(">I")
 
@@ -55,6 +58,7 @@ class TableFile:
         Raises:
             OSError: the file cannot be read.
             TableFormatError: it is damaged.
+            NewerFormatError: a later version has written it.
         """
         try:
             data = read_whole(self.path, FILE_BYTES_MAX)
@@ -99,14 +103,16 @@ class TableFile:
 
 def peek_records(state_dir: str | None) -> tuple[TableRecord, ...]:
     """Return the saved records, or none on any error. A damaged file is not renamed."""
-    with contextlib.suppress(OSError, TableFormatError):
+    with contextlib.suppress(OSError, TableFormatError, NewerFormatError):
         return TableFile(state_dir).load().table.records if state_dir is not None else ()
     return ()
 
 
 def _writes_in(data: bytes) -> Iterator[SavedTable]:
-    if len(data) < _HEADER.size or not data.startswith(_MAGIC):
+    digit = data[len(_MAGIC_PREFIX) : len(_MAGIC)]
+    if len(data) < _HEADER.size or not data.startswith(_MAGIC_PREFIX) or not digit.isdigit():
         raise TableFormatError("its header is invalid")
+    check_format(int(digit))
     _, synced_length = _HEADER.unpack_from(data)
     offset = _HEADER.size
     with contextlib.suppress(TableFormatError, struct.error):
@@ -115,7 +121,7 @@ def _writes_in(data: bytes) -> Iterator[SavedTable]:
             end = start + _LENGTH.unpack_from(data, offset)[0]
             if end > len(data):
                 break
-            yield decode_saved(data[start:end])
+            yield decode_saved(data[start:end], int(digit))
             offset = end
     if offset < synced_length:
         raise TableFormatError(f"only {offset} of {synced_length} bytes are intact")
@@ -137,12 +143,23 @@ class TableWriter:
         self._failure: Notice | None = None
         self._damage: Notice | None = None
         self._damaged_s = 0.0
+        self._newer_format: Notice | None = None
+        self._state_dir = state_dir
         threading.Thread(target=self._run, name="table", daemon=True).start()
 
     def load(self) -> SavedTable:
-        """Return the saved table. A file that cannot be read is set aside."""
+        """Return the saved table. A damaged file is set aside.
+
+        With a file of a newer format, the table is kept only in memory. That is safe, because each
+        agent then has a new disk ID, and no master relies on the promises of its predecessor.
+        """
         try:
             return self._file.load()
+        except NewerFormatError as error:
+            consequence = "this host keeps the assignment table only in memory"
+            self._newer_format = error.notice(self._state_dir, FILE_NAME, consequence)
+            self._log.write("error", "state", [("why", self._newer_format)])
+            return SavedTable(is_lost=True)
         except (OSError, TableFormatError) as error:
             cause = error.strerror if isinstance(error, OSError) else str(error)
         try:
@@ -151,10 +168,9 @@ class TableWriter:
             outcome = "is ignored"
         self._damage = Notice(
             "table_damaged",
-            f"{self._file.path} is damaged ({cause}) or from another version of Supvisors, and "
-            f"{outcome}. The assignment table is fetched again from the other hosts, if there are "
-            "any",
-            "check the disk, unless you have just installed another version",
+            f"{self._file.path} is damaged ({cause}), and {outcome}. The assignment table is "
+            "fetched again from the other hosts, if there are any",
+            "check the disk",
         )
         self._damaged_s = time.monotonic()
         self._log.write("error", "state", [("why", self._damage)])
@@ -166,10 +182,11 @@ class TableWriter:
         self._queue.put(saved)
 
     def warnings(self) -> list[Notice]:
-        """Return warnings about a failed write, a slow write or a recently damaged file."""
+        """Return warnings about a failed or slow write, and about a file that cannot be read."""
         now_s = time.monotonic()
         writing_s = self._writing_s
-        found = [self._failure, self._damage if now_s < self._damaged_s + NOTICE_S else None]
+        damage = self._damage if now_s < self._damaged_s + NOTICE_S else None
+        found = [self._failure, self._newer_format, damage]
         if writing_s is not None and now_s > writing_s + SLOW_S:
             found.append(
                 Notice(
@@ -186,7 +203,8 @@ class TableWriter:
             saved = self._queue.get()
             failure = None
             try:
-                self._file.write(saved)
+                if self._newer_format is None:
+                    self._file.write(saved)
             except OSError as error:
                 failure = Notice(
                     "table_not_written",

@@ -26,6 +26,8 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.records import HostRecord, Machine, TableRecord
+from supvisors.formats.migrations import MALFORMED_ERRORS, UNMARKED, migrate_batch
+from supvisors.formats.versions import FORMAT
 
 #: The longest JSON that is accepted, which is enough for about 400,000 records.
 JSON_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -50,6 +52,14 @@ class _Batch(msgspec.Struct):
     records: dict[str, msgspec.Raw]
 
 
+class _StreamBatch(_Batch):
+    format: int = FORMAT
+
+
+class _Marker(msgspec.Struct):
+    format: int = UNMARKED
+
+
 class _Saved(msgspec.Struct):
     disk: str
     promise: Vote | None
@@ -66,13 +76,16 @@ class _Message(msgspec.Struct, omit_defaults=True):
 
 
 def encode_batch(batch: Batch) -> bytes:
-    """Encode a batch of changes to the assignment table as compressed JSON."""
-    return _pack(_form_of(batch))
+    """Encode a batch of changes to the assignment table for JetStream."""
+    form = _form_of(batch)
+    return _pack(_StreamBatch(form.base, form.version, form.records))
 
 
 def decode_batch(data: bytes) -> Batch:
-    """Decode a batch of changes to the assignment table, or raise `TableFormatError`."""
-    return _batch_of(_unpack(data, _Batch))
+    """Decode a batch from JetStream, or raise `TableFormatError` or `NewerFormatError`."""
+    text = _decompressed(data)
+    found = _parsed(text, _Marker).format
+    return _batch_of(_parsed(_migrated(text, found), _Batch))
 
 
 def encode_saved(saved: SavedTable) -> bytes:
@@ -80,9 +93,9 @@ def encode_saved(saved: SavedTable) -> bytes:
     return _pack(_Saved(saved.disk, saved.promise, _form_of(saved.table), saved.is_lost))
 
 
-def decode_saved(data: bytes) -> SavedTable:
-    """Decode a snapshot or a batch of changes from the file, or raise `TableFormatError`."""
-    form = _unpack(data, _Saved)
+def decode_saved(data: bytes, found: int = FORMAT) -> SavedTable:
+    """Decode a snapshot or a batch from a file of format `found`, or raise `TableFormatError`."""
+    form = _parsed(_migrated(_decompressed(data), found, "table"), _Saved)
     return SavedTable(form.disk, form.promise, _batch_of(form.table), form.is_lost)
 
 
@@ -103,7 +116,7 @@ def encode_message(message: TableMessage) -> bytes:
 
 def decode_message(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> TableMessage:
     """Decode a message between hosts about the assignment table, or raise `TableFormatError`."""
-    form = _unpack(data, _Message, json_bytes_max)
+    form = _parsed(_decompressed(data, json_bytes_max), _Message)
     if form.update is not None:
         return TableUpdate(form.update[0], _batch_of(form.update[1]))
     message = form.probe or form.state or form.fetch or form.call
@@ -152,14 +165,31 @@ def _pack(form: msgspec.Struct) -> bytes:
     return zlib.compress(msgspec.json.encode(form), 1)
 
 
-def _unpack(data: bytes, kind: type[Form], json_bytes_max: int = JSON_BYTES_MAX) -> Form:
+def _decompressed(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> bytes:
     stream = zlib.decompressobj()
     try:
         text = stream.decompress(data, json_bytes_max)
-        if not stream.eof:
-            raise TableFormatError("the data is incomplete or too long")
-        return msgspec.json.decode(text, type=kind)
     except zlib.error:
         raise TableFormatError("the data is corrupt") from None
+    if not stream.eof:
+        raise TableFormatError("the data is incomplete or too long")
+    return text
+
+
+def _parsed(text: bytes, kind: type[Form]) -> Form:
+    try:
+        return msgspec.json.decode(text, type=kind)
     except (msgspec.MsgspecError, UnicodeError, RecursionError):
         raise TableFormatError("the data has an unknown format") from None
+
+
+def _migrated(text: bytes, found: int, batch_key: str = "") -> bytes:
+    """Return JSON with its batch (the whole object, or that at `batch_key`) in today's format."""
+    if found == FORMAT:
+        return text
+    content = _parsed(text, dict[str, Any])
+    try:
+        migrate_batch(content[batch_key] if batch_key else content, found)
+    except MALFORMED_ERRORS:
+        raise TableFormatError("the data has an unknown format") from None
+    return msgspec.json.encode(content)

@@ -69,24 +69,6 @@ def test_tampered_database_is_set_aside(directory: Path, damage: str) -> None:
         harness.close()
 
 
-def test_journals_of_other_versions_are_reported_and_all_kept(directory: Path) -> None:
-    for version in 0, 99:
-        with closing(sqlite3.connect(directory / "events.db")) as file, file:
-            file.execute("UPDATE about SET format = ?", (version,))
-        harness = JournalHarness(directory.parent)
-        harness.close()
-        assert any("unsupported format" in line for line in harness.log.lines)
-
-    (directory / "events.db").write_bytes(b"rubbish" * 1000)
-    JournalHarness(directory.parent).close()
-
-    counts = []
-    for path in sorted(directory.glob("events.db.other-format-*[0-9]")):
-        with closing(sqlite3.connect(path)) as file:
-            counts += file.execute("SELECT count(*) FROM event").fetchone()
-    assert counts == [3, 0]
-
-
 @pytest.mark.parametrize("suffix", ["-shm", ""])
 def test_reading_while_the_database_is_set_aside_does_not_corrupt_the_new_one(
     directory: Path, suffix: str, monkeypatch: pytest.MonkeyPatch

@@ -138,14 +138,18 @@ def accept_outdated(context: CommandContext, name: str, group: str) -> Deferred[
     return Deferred(lambda request: MasterRequest(request, wanted, wait=False))
 
 
-def recover_quorum(context: CommandContext) -> Immediate[bool]:
+def recover_quorum(context: CommandContext) -> Immediate[bool] | Deferred[bool]:
     """Restore the quorum after directors were switched off or lost, by no longer counting them.
 
-    Only the directors that are reachable now keep their vote.
+    Only the directors that are reachable now keep their vote. If the cluster has a quorum but has
+    lost stored state, accept the state that is left.
     """
     view = context.view
     if view.needs_recovery:
         return Immediate(RecoverQuorum(), _done)
+    if view.is_table_incomplete and view.master is not None:
+        command = Request("accept_table")
+        return Deferred(lambda request: MasterRequest(request, command, wait=False))
 
     if view.master == view.local:
         cause = "it is the master, and no recovery is needed"

@@ -37,6 +37,7 @@ from supvisors.core.protocol.inputs import TableStreamRead, TableStreamWritten
 from supvisors.core.protocol.messages import Batch, Version
 from supvisors.core.protocol.outputs import ReadTableStream, WriteTableStream
 from supvisors.domain.notice import Notice
+from supvisors.formats.versions import NewerFormatError
 from supvisors.storage.table_format import TableFormatError, decode_batch, encode_batch
 
 PART_BYTES_MAX: Final = 256 * 1024
@@ -67,6 +68,12 @@ class TableStream:
                 return await self._read(operation)
             except StoreError as error:
                 return TableStreamRead(operation.number, error=str(error))
+            except NewerFormatError as error:
+                why = (
+                    f"the stream {self._name} is left unchanged, because {error}; install the "
+                    f"later version that has written it, or {self._deletion_hint()}"
+                )
+                return TableStreamRead(operation.number, error=why)
         try:
             return await self._write(operation)
         except StoreError as error:

@@ -150,8 +150,11 @@ def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -
     First make sure that the missing hosts are switched off. If they are only disconnected, both
     sides will run the programs. Run this command on one director only.
 
-    In NATS mode, the command is needed only if all directors are lost. The hosts in this host's
-    'directors' option then become the directors.
+    In NATS mode, a majority is not needed. If all directors are lost, the hosts in this host's
+    'directors' option become the directors.
+
+    If too few hosts could read their assignment table, the master starts nothing until you run this
+    command or restore a backup. Programs whose stop was lost then start.
     """
     agent = server.connect(conf)
     if not yes:
@@ -161,8 +164,8 @@ def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -
             f"The cluster will continue without {', '.join(missing)}. Recent changes may be lost, "
             "and programs will run twice if a missing host is still running."
             if missing
-            else "All hosts are running. If the cluster has no quorum, it will continue with the "
-            "newest assignment table that it finds, and recent changes may be lost."
+            else "All hosts are running. The cluster will continue with the newest assignment "
+            "table that it finds. Recent changes may be lost, so stopped programs may start."
         )
     with waiting_for("the reachable directors to respond"):
         agent.recover_quorum()

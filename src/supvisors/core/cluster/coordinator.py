@@ -327,8 +327,8 @@ class Coordinator:
 
     @property
     def cannot_commit(self) -> bool:
-        """Whether this host is the master, but cannot store its decisions."""
-        return self.leadership.leads and self.table.problem is not None
+        """Whether this host is the master, but cannot store its decisions or must make none."""
+        return self.leadership.leads and self.table.obstacle is not None
 
     @property
     def has_working_master(self) -> bool:
@@ -357,7 +357,7 @@ class Coordinator:
             return False
         if self.leadership.master is None:
             return self.membership.assembled and not self.has_quorum
-        return self.cannot_commit
+        return self.leadership.leads and self.table.problem is not None
 
     def recover(self) -> None:
         """Force this host to become the master, on an operator's request.

@@ -113,6 +113,11 @@ class Backups:
             raise RequestRejectedError("FAILED", text)
         return record.created_ns
 
+    @property
+    def is_table_incomplete(self) -> bool:
+        """Whether the cluster waits for a restore, because it may have lost stored state."""
+        return self._table.is_incomplete
+
     # --- making a backup -------------------------------------------------------------------
 
     def make(self) -> Backup:
@@ -179,7 +184,9 @@ class Backups:
 
     # --- restoring -------------------------------------------------------------------------
 
-    def restore(self, backup: Backup, *, is_hosts_only: bool) -> list[DesiredState | RulesRecord]:
+    def restore(
+        self, backup: Backup, *, is_hosts_only: bool
+    ) -> list[DesiredState | RulesRecord | ClusterRecord]:
         """As the master, restore a backup, and return the written records to wait for.
 
         The restore is complete when these records have been committed.
@@ -210,7 +217,7 @@ class Backups:
             self._table.write(each)
         for assignment in plan.assignments:
             self._control_loop.mark(assignment.key)
-        return written
+        return [*written, *self._table.accept_as_complete()]
 
     def plan(self, backup: Backup) -> RestorePlan:
         """Return what a restore would change; raises `RequestRejectedError`."""
@@ -224,7 +231,10 @@ class Backups:
                 self._plan_record(plan, record, rules)
         for assignment in backup.completed:
             self._plan_completion(plan, assignment)
-        if plan.rules is not None or any(each.start.timestamp for each in plan.desired.values()):
+        if self.is_table_incomplete:
+            plan.changes.append("let the master start and move programs again")
+        has_starts = any(each.start.timestamp for each in plan.desired.values())
+        if plan.rules is not None or has_starts or self.is_table_incomplete:
             plan.waiting_for = self._silent_hosts(plan)
         if not plan.rules and not plan.desired:
             return plan

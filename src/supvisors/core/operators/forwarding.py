@@ -30,7 +30,13 @@ from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.messages import Call, CallResult, Request
 from supvisors.core.protocol.outputs import CompleteRequest, RunLocal
-from supvisors.core.protocol.records import CauseKind, Deployment, DesiredState, RulesRecord
+from supvisors.core.protocol.records import (
+    CauseKind,
+    ClusterRecord,
+    Deployment,
+    DesiredState,
+    RulesRecord,
+)
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState, ExtraArgs
@@ -46,7 +52,8 @@ _SLOW_QUERIES_S: Final = {"check": CHECK_TIMEOUT_S, "reread": REREAD_TIMEOUT_S}
 
 _Done = Callable[[CallResult], None]
 #: The records that the master has written for a request.
-Written = Sequence[DesiredState | RulesRecord | Deployment]
+_WrittenRecord = DesiredState | RulesRecord | Deployment | ClusterRecord
+Written = Sequence[_WrittenRecord]
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +125,8 @@ class RequestForwarder:
         """Respond to the requests that have finished or timed out. Called after every input."""
         for each in list(self._uncommitted):
             if all(map(self._is_stored, each.records)):
-                timestamp = min((record.timestamp for record in each.records), default=0)
+                dated = (r for r in each.records if not isinstance(r, ClusterRecord))
+                timestamp = min((record.timestamp for record in dated), default=0)
                 result = CallResult("", result=str(timestamp))
             elif self._clock.now >= each.deadline_s:
                 result = CallResult("", "FAILED", self._why_uncommitted(is_large=each.is_large))
@@ -138,7 +146,7 @@ class RequestForwarder:
         self._roles.respond()
         self._waiting.respond()
 
-    def _is_stored(self, record: DesiredState | RulesRecord | Deployment) -> bool:
+    def _is_stored(self, record: _WrittenRecord) -> bool:
         if isinstance(record, DesiredState):
             return self._desired.is_stored(record)
 
@@ -146,6 +154,8 @@ class RequestForwarder:
         if not self._table.is_writable:
             return False
 
+        if isinstance(record, ClusterRecord):
+            return not self._table.is_incomplete
         if isinstance(record, RulesRecord):
             return self._rules.stored.timestamp >= record.timestamp
 

@@ -58,6 +58,7 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler.model import Application, Cluster
+from supvisors.core.replication.table import TABLE_INCOMPLETE
 from supvisors.core.rulebook import RulesRestorer
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -75,6 +76,8 @@ from supvisors.domain.model import (
 from supvisors.domain.runs import BY_SHUTDOWN
 
 _ORDERED_STOPS: Final = ("stop_application", "stop_all_applications")
+#: The directors store the rules of their files by themselves, and a restore builds on those.
+_WITH_INCOMPLETE_TABLE: Final = ("restore", "accept_table", "apply_rules")
 _STOP_TRIGGERS: Final = {
     "restart": StateTrigger.RESTART_ORDERED,
     "shutdown": StateTrigger.SHUTDOWN_ORDERED,
@@ -285,7 +288,7 @@ class Orchestrator:
         self._check_can_execute(request)
         self._check_rules_allow(request)
 
-        if request.is_large or request.action == "cancel_deployment":
+        if request.is_large or request.action in ("cancel_deployment", "accept_table"):
             return self._store_document(request)
 
         records = []
@@ -306,7 +309,7 @@ class Orchestrator:
         elif request.action == "conciliate":
             self._conciliate(ConciliationStrategy(request.strategy))
         else:
-            if request.action in _ORDERED_STOPS and self._table.problem:
+            if request.action in _ORDERED_STOPS and self._table.obstacle:
                 # An ordered stop needs commits, but each host can stop its programs by itself.
                 groups = request.names or filter(
                     self.slots.is_managed, self.control_loop.applications
@@ -337,6 +340,8 @@ class Orchestrator:
                 request.backup, is_hosts_only=request.argument == HOSTS_ONLY
             )
 
+        if request.action == "accept_table":
+            return self._table.accept_as_complete()
         if request.action == "begin_deployment":
             return self.deployments.begin(request, partial(self._store_rules, request))
         if request.action == "cancel_deployment":
@@ -388,6 +393,8 @@ class Orchestrator:
 
         if self._table.problem:
             raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")
+        if self._table.is_incomplete and request.action not in _WITH_INCOMPLETE_TABLE:
+            raise RequestRejectedError("FAILED", str(TABLE_INCOMPLETE))
         if self._leadership.has_rival:
             text = "two hosts are both acting as master and are deciding which one remains"
             raise MasterNotReadyError(text)
@@ -675,7 +682,8 @@ class Orchestrator:
 
         # Every director reconciles, so that it can explain the state. Only the master acts.
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
-        acts = leads and may_act and self._table.is_writable and self._take_over()
+        has_table = self._table.is_writable and not self._table.is_incomplete
+        acts = leads and may_act and has_table and self._take_over()
         self._reconcile_as(may_act=acts)
         if self.ending is not None and self.slots.ending is None:
             # A crash has just ended the cluster, which overrides the commands of the first call.

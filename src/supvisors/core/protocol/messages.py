@@ -268,7 +268,7 @@ class Heartbeat:
         stall: why its supervisord does not respond, or '' if it does.
         ended: runs that have ended, each with its host; see `ingest/ended_runs.py`.
         crashed_pids: see `LocalTick`.
-        cannot_commit: it is the master, but cannot store its decisions, so it starts nothing.
+        cannot_commit: it is the master, but starts nothing; see `Table.obstacle`.
     """
 
     number: Count
@@ -467,6 +467,7 @@ ActionWithoutName = Literal[
     "shutdown",
     "apply_rules",
     "restore",
+    "accept_table",
     "begin_deployment",
     "cancel_deployment",
     "adopt_deployment",

@@ -597,12 +597,15 @@ class ClusterRecord:
         restarted_ns: when the failure strategy RESTART last restarted the cluster, in POSIX ns.
         deleted_at: the highest timestamp of any `DesiredState` that was deleted. An older record
             that disappears from the table was deleted, and not lost.
+        is_incomplete: committed records may be missing, because too few hosts could read their
+            copies. The master then starts and stops nothing until an operator has decided.
     """
 
     cold_starts: int = 0
     created_ns: int = 0
     restarted_ns: Count = 0
     deleted_at: Count = 0
+    is_incomplete: bool = False
 
     @property
     def key(self) -> Key:

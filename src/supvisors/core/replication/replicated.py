@@ -158,14 +158,15 @@ class ReplicatedStore(Store):
         self._propose(epoch, records)
 
     def _first_records(self, *, has_quorum: bool) -> tuple[TableRecord, ...] | None:
-        """Return the voters to store in a new master's first batch, or None if it must wait."""
+        """Return the records to store in a new master's first batch, or None if it must wait."""
         quorum = self._quorum
         disks = {host: state.disk for host, state in self._saved_states.items()}
 
         # The voters are recorded only for a new cluster of several hosts, or after NATS mode.
         if has_quorum:
             is_first = quorum.record is None and quorum.directors != self._local.as_set
-            return (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
+            voters = (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
+            return (*voters, *self._completeness())
 
         # The voters are replaced for `cluster recover`, or if no director can have a newer table.
         if disks and (quorum.is_forced or quorum.directors <= self._responded):
@@ -188,12 +189,14 @@ class ReplicatedStore(Store):
 
     def _replace_voters(self, disks: dict[Address, str]) -> tuple[TableRecord, ...]:
         if self._quorum.directors == self._local.as_set and self._quorum.record is None:
-            return ()
+            return self._completeness()
 
         voters = VoterRecord.of({host.name: disk for host, disk in disks.items()})
         quorum = self._quorum
         if not quorum.is_forced and quorum.voters and self._promised() == quorum.voters:
             return (voters,)  # the other voters are no longer directors, as after a move to a star
+        if not quorum.is_forced:
+            return voters, *self._completeness(has_lost_quorum=True)
 
         self._warn(
             "the voters had lost their quorum, and were replaced by the reachable directors",
@@ -205,7 +208,7 @@ class ReplicatedStore(Store):
                 "necessary",
             ),
         )
-        return (voters,)
+        return voters, *self._completeness()
 
     def _explain(self) -> Notice:
         quorum = self._quorum

@@ -23,13 +23,14 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.outputs import SendTableMessage
-from supvisors.core.protocol.records import VOTERS_KEY, VoterRecord
+from supvisors.core.protocol.records import VOTERS_KEY, ClusterRecord, VoterRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.core.replication.replica import Replica
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.domain.immutable import replace
 from supvisors.domain.notice import Notice
 
 #: The time after which a master repeats its request, until it has waited for `PATIENCE_S`.
@@ -45,6 +46,12 @@ NOTICE_S: Final = 600.0
 #: A move to or from NATS mode skips this many epochs. Hosts that were the last to leave the
 #: previous topology may have reached higher epochs there, and their copies must not win later.
 MOVE_EPOCH_STEP: Final = 1000
+_TABLE_LOST_ALONE: Final = Notice(
+    "table_lost",
+    "this host could not read its assignment table, so it starts all programs except those whose "
+    "stop is saved in another file, and completed jobs may run again",
+    "check that the right programs are running, or run 'supvisors cluster restore FILE'",
+)
 
 
 class Election(Protocol):
@@ -129,7 +136,7 @@ class Store(ABC):
     def warnings(self) -> tuple[Notice, ...]:
         """The warnings for operators about problems with replicating or saving the table."""
         notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else None
-        return tuple(filter(None, (self.table.problem, notice)))
+        return tuple(filter(None, (self.table.obstacle, notice)))
 
     @property
     def may_exit(self) -> bool:
@@ -404,6 +411,35 @@ class Store(ABC):
             return False
         self._fetch(host.name, epoch)
         return True
+
+    def _completeness(self, *, has_lost_quorum: bool = False) -> tuple[ClusterRecord, ...]:
+        """Return the record with which a new master marks the table as incomplete or complete.
+
+        Args:
+            has_lost_quorum: too few voters still have their table, so ours may be outdated.
+        """
+        stored = self._replica.records.get(ClusterRecord().key)
+        record = stored if isinstance(stored, ClusterRecord) else None
+
+        # With `cluster recover`, an operator has accepted whatever the reachable hosts have.
+        if self._quorum.is_forced:
+            is_marked = record is not None and record.is_incomplete
+            return (replace(record, is_incomplete=False),) if record and is_marked else ()
+
+        # A new cluster has no table either, but none of its hosts has a damaged file.
+        states = (self._replica.saved, *self._saved_states.values())
+        is_blank = self._replica.version == NO_VERSION
+        if not has_lost_quorum and not (is_blank and any(each.is_lost for each in states)):
+            return ()
+
+        # A single host can start no second copy, and it has saved its stops in other files too.
+        if self._addresses.is_alone:
+            self._warn("the assignment table is lost", _TABLE_LOST_ALONE)
+            return ()
+
+        self._outbox.note("the assignment table is incomplete", level="warn")
+        record = record or ClusterRecord(created_ns=self._clock.wall_ns)
+        return (replace(record, is_incomplete=True),)
 
     @property
     def _is_from_nats(self) -> bool:

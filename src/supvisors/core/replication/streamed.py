@@ -19,7 +19,7 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.outputs import ReadTableStream, WriteTableStream
-from supvisors.core.protocol.records import VOTERS_KEY, VoterRecord, apply_records
+from supvisors.core.protocol.records import VOTERS_KEY, TableRecord, VoterRecord, apply_records
 from supvisors.core.replication.quorum import ANY_DISK
 from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 from supvisors.core.replication.table import WHILE_NOT_COMMITTED
@@ -177,7 +177,8 @@ class StreamStore(Store):
         if self._needs_more_directors or self._skip_epochs(epoch):
             return
         version = self._next_version(epoch)
-        self._batch = Batch(self._replica.version, version, self._changed_voters())
+        records: tuple[TableRecord, ...] = (*self._changed_voters(), *self._completeness())
+        self._batch = Batch(self._replica.version, version, records)
         self._operate()
 
     @property

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
-from supvisors.core.protocol.records import Deletion, Key, TableRecord, apply_records
+from supvisors.core.protocol.records import ClusterRecord, Deletion, Key, TableRecord, apply_records
+from supvisors.domain.immutable import replace
 from supvisors.domain.notice import Notice
 
 #: The effects of a `Table.problem` on the programs.
@@ -17,6 +18,14 @@ WHILE_NOT_COMMITTED: Final = (
     "Nothing fails over, and no scheduled job starts. Each host restarts its own programs as their "
     "autorestart demands, but a self-fenced program that is already down stays down"
 )
+TABLE_INCOMPLETE: Final = Notice(
+    "table_incomplete",
+    "the master starts and moves nothing, because too few hosts could read their assignment "
+    f"table, so it is unknown what was stopped and where programs belong. {WHILE_NOT_COMMITTED}",
+    "run 'supvisors cluster restore FILE' with your latest backup. Without one, stop the programs "
+    "that must not run, then run 'supvisors cluster recover'",
+)
+_CLUSTER_KEY: Final = ClusterRecord().key
 
 
 class Table:
@@ -53,6 +62,26 @@ class Table:
         """Return the latest value of a record, even if it is not committed yet."""
         record = self._queued.get(key) or self._in_flight.get(key) or self.stored.get(key)
         return None if isinstance(record, Deletion) else record
+
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether committed records may be missing; see `ClusterRecord.is_incomplete`."""
+        record = self.stored.get(_CLUSTER_KEY)
+        return isinstance(record, ClusterRecord) and record.is_incomplete
+
+    @property
+    def obstacle(self) -> Notice | None:
+        """Why a master cannot act on this table, or None."""
+        return self.problem or (TABLE_INCOMPLETE if self.is_incomplete else None)
+
+    def accept_as_complete(self) -> list[ClusterRecord]:
+        """As the master, let the cluster act on an incomplete table; return the written records."""
+        record = self.get(_CLUSTER_KEY)
+        if not self.is_incomplete or not isinstance(record, ClusterRecord):
+            return []
+        accepted = replace(record, is_incomplete=False)
+        self.write(accepted)
+        return [accepted]
 
     def is_committed(self, key: Key) -> bool:
         """Return whether the record with this key has no write that is waiting to be committed."""

@@ -29,6 +29,7 @@ from supervisor.options import ServerOptions
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.files.reading import read_whole
+from supvisors.formats.versions import NewerFormatError, check_format
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
 from supvisors.supervision import event_marker
@@ -68,6 +69,8 @@ class RunFiles:
         self._next_write_s = 0.0
         self._writer = ChildProcess(guard.wrap(self._note_result, None))
         self._writer_path = ""
+        #: The warnings about the files that a later version has written, which are left unchanged.
+        self._newer: dict[str, Notice] = {}
 
     def open(self, options: ServerOptions, directory: str, uid: int) -> None:
         """Set the directory for the plugin's state files, after a start or reload of supervisord.
@@ -115,12 +118,18 @@ class RunFiles:
         path = self._path(name)
         try:
             content = json.loads(read_whole(path, FILE_BYTES_MAX, {os.geteuid(), self._uid}))
+            check_format(content["v"], VERSION)
             if content["v"] != VERSION:
                 raise ValueError(f"unsupported file version, expected {VERSION}")
             if not isinstance(content[name], list):
                 raise ValueError(f"'{name}' is not a list")
             return parse(content[name])
         except FileNotFoundError:
+            return None
+        except NewerFormatError as error:
+            self.problem = error.notice(self._directory, f"{name}.json", consequence)
+            self._newer[name] = self.problem
+            self._guard.log("error", str(self.problem))
             return None
         except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
             self._guard.log("error", f"cannot read {path} ({error}), so {consequence}")
@@ -183,7 +192,7 @@ class RunFiles:
 
     def _note_result(self, code: int) -> None:
         if not code:
-            self.problem = None
+            self.problem = next(iter(self._newer.values()), None)
             return
 
         problem = Notice(
@@ -202,7 +211,7 @@ class RunFiles:
 
     def _start_writer(self, name: str, entries: Sequence[object] | None) -> None:
         """Fork a child that replaces a file, or removes it if `entries` is None."""
-        if not self._directory:
+        if not self._directory or name in self._newer:
             return
         self._writer_path = self._path(name)
         data = None if entries is None else json.dumps({"v": VERSION, name: entries}).encode()

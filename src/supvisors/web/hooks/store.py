@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import os
 import threading
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -20,14 +20,19 @@ from supvisors.daemon.atomic_file import make_directory, set_aside, write_file
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, unwritable
 from supvisors.files.reading import read_whole
+from supvisors.formats.migrations import MALFORMED_ERRORS, UNMARKED, migrate_hook_state
+from supvisors.formats.versions import FORMAT, NewerFormatError
 from supvisors.web.feed.messages import StreamId, parse_id
 from supvisors.web.hooks.alerts import Alert
 from supvisors.web.hooks.queue import HookBacklog
 from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 
+FILE_NAME: Final = "hooks.json"
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 SAVE_PERIOD_S: Final = 0.5
+#: An unknown ID, which causes a gap.
+_LOST_POSITION: Final = StreamId("lost", 0, "lost", 0)
 
 
 class HookState(msgspec.Struct):
@@ -40,6 +45,7 @@ class HookState(msgspec.Struct):
             notifications, otherwise 0.
         alerts: by hook, the last message about each alarm and warning.
         running_hosts: the hosts that were running when this one last had a master.
+        v: the format of the file.
     """
 
     after: StreamId | None = None
@@ -48,6 +54,7 @@ class HookState(msgspec.Struct):
     speaker_pid: int = 0
     alerts: dict[str, dict[str, Alert]] = {}
     running_hosts: tuple[str, ...] = ()
+    v: int = FORMAT
 
 
 class HookStore:
@@ -64,13 +71,13 @@ class HookStore:
         self, state_dir: str | None, log: Log, privileges: Privileges | None = None
     ) -> None:
         self._write = privileges.keep(self._write_file) if privileges else self._write_file
-        self._path = os.path.join(state_dir, "hooks.json") if state_dir else None
+        self._path = os.path.join(state_dir, FILE_NAME) if state_dir else None
         self._log = log
         self._is_changed = asyncio.Event()
         self._writing = threading.Lock()
+        self.warnings: tuple[Notice, ...] = ()
         self.state = self._load()
         self._saved = as_json(self.state)
-        self.warnings: tuple[Notice, ...] = ()
 
     def changed(self) -> None:
         """Schedule a save."""
@@ -84,7 +91,7 @@ class HookStore:
                 self._is_changed.clear()
                 await asyncio.to_thread(self._save, as_json(self.state))
                 await asyncio.sleep(SAVE_PERIOD_S)
-                if self.warnings:  # retry, even if nothing else changes
+                if self.warnings and self._path:  # retry, even if nothing else changes
                     self._is_changed.set()
         finally:
             self._save(as_json(self.state))
@@ -94,16 +101,24 @@ class HookStore:
             return HookState()
         try:
             data = read_whole(self._path, FILE_BYTES_MAX, writers=[os.geteuid()])
-            state = msgspec.json.decode(data, type=HookState)
+            content = msgspec.json.decode(data, type=dict[str, Any])
+            migrate_hook_state(content, content.pop("v", UNMARKED))
+            state = msgspec.convert(content, HookState)
             state.after = parse_id(str(state.after)) if state.after is not None else None
-        except (OSError, ValueError, RecursionError, HttpError) as error:
+        except NewerFormatError as error:
+            consequence = "its queued messages are not sent, and new ones are kept only in memory"
+            self.warnings = (error.notice(os.path.dirname(self._path), FILE_NAME, consequence),)
+            self._log.write("error", "cannot read the saved hook state", [("why", *self.warnings)])
+            self._path = None
+            return HookState(_LOST_POSITION)
+        except (OSError, ValueError, RecursionError, HttpError, *MALFORMED_ERRORS) as error:
             facts: list[tuple[str, object]] = [("file", self._path), ("reason", error)]
             with contextlib.suppress(OSError):  # the next save reports a disk that fails
                 facts.append(("renamed_to", set_aside(self._path)))
             self._log.write(
                 "error", "cannot read the saved hook state; queued messages are lost", facts
             )
-            return HookState(StreamId("lost", 0, "lost", 0))  # an unknown ID causes a gap
+            return HookState(_LOST_POSITION)
         return state
 
     def _write_file(self, data: bytes) -> None:
