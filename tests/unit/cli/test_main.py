@@ -111,6 +111,16 @@ def test_the_help_of_check_explains_every_option() -> None:
         assert any(line.split() == [option.name, *option.help.split()] for line in shown)
 
 
+@pytest.mark.parametrize("option", ["--help", "--help-all"])
+def test_help_into_a_closed_pipe_prints_no_error(option: str) -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "wb") as pipe:
+        command = [sys.executable, "-m", "supvisors.cli", option]
+        done = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, check=False)
+    assert done.stderr == b""
+
+
 def test_the_version_is_shown() -> None:
     done = run_in_new_interpreter("--version")
     assert (done.returncode, done.stdout) == (0, f"supvisors {__version__}\n")
@@ -133,6 +143,7 @@ def test_the_console_script_matches_the_module_entry_point() -> None:
         (["log"], ["'log'", "Did you mean 'logs'"]),
         (["cluster", "updat"], ["Did you mean 'update'"]),
         (["chek"], ["'chek'", "Did you mean 'check'?", "See 'supvisors --help'"]),
+        (["stauts"], ["Did you mean 'status'? See"]),
         (["--versoin"], ["--versoin", "See 'supvisors --help'"]),
         (["check", "--jsn"], ["--jsn", "See 'supvisors check --help'"]),
         (["check", "a", "b"], ["(b)", "See 'supvisors check --help'"]),

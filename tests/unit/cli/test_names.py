@@ -96,6 +96,7 @@ def test_words_that_bash_splits_at_colons_are_rejoined(
         (["start", "-c", "CONF", "web", ":"], ["db", "front"]),
         (["why", "-c", "CONF", "web", ":", "f"], ["front"]),
         (["rules", "show", "-c", "CONF", "c"], ["cron", "cron:cron"]),
+        (["status", "-c", "CONF", "--host", "=", "b"], ["beta"]),
         (["conciliate", "S"], ["SENICIDE", "STOP"]),
         (["start", "--strategy", "L"], ["LESS_LOADED", "LOCAL", "LESS_LOADED_NODE"]),
         (["cluster", "re"], ["remove", "replace", "restore", "restart", "recover"]),

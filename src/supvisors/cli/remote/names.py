@@ -148,6 +148,9 @@ def rejoin_colons(environment: dict[str, str] | os._Environ[str]) -> None:
         return  # the variables were not set by bash
     joined: list[str] = []
     for number, word in enumerate(words[: current + 1]):
+        # Bash also splits `--host=beta`, which is the same as `--host beta`.
+        if word == "=" and number < current and joined and joined[-1].startswith("--"):
+            continue
         follows_colon = number > 0 and words[number - 1] == ":"
         if joined and (word == ":" or follows_colon) and len(joined) > 1:
             joined[-1] += word

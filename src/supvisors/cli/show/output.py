@@ -25,11 +25,11 @@ class _Output(io.FileIO):
     def write(self, data: Any, /) -> int:
         try:
             return super().write(data)
-        except BrokenPipeError:
-            raise
         except OSError as error:
             # Otherwise, flushing the buffered data would fail again when the interpreter exits.
             os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
+            if isinstance(error, BrokenPipeError):
+                raise
             problem = f"cannot write to standard output ({error.strerror})"
             raise CommandError(problem, "free some disk space, or redirect it elsewhere") from error
 
