@@ -100,7 +100,7 @@ ALLOWED = {
     ),
     "core.explain": _core(
         f"{_CORE_BASE} core.view core.cluster core.control_loop core.reconciler core.rulebook "
-        "core.deployment.machine"
+        "core.deployment.machine core.replication.table"
     ),
     "core.operators": _core(
         f"{_CORE_BASE} core.cluster core.control_loop core.explain.texts core.reconciler "

@@ -262,6 +262,8 @@ def check_backup(backup: Backup) -> None:
         check_desired(record)
     for assignment in backup.completed:
         _check_table_record(assignment)
+    for namespec, _ in backup.last_hosts:
+        _check_namespec(namespec)
     if backup.rules is not None:
         _check_table_record(backup.rules)
 

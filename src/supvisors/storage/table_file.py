@@ -168,8 +168,8 @@ class TableWriter:
             outcome = "is ignored"
         self._damage = Notice(
             "table_damaged",
-            f"{self._file.path} is damaged ({cause}), and {outcome}. The assignment table is "
-            "fetched again from the other hosts, if there are any",
+            f"{self._file.path} is damaged ({cause}) and {outcome}, so this host's "
+            "copy of the assignment table was lost",
             "check the disk",
         )
         self._damaged_s = time.monotonic()

@@ -89,6 +89,37 @@ def test_cluster_only_restarts_in_place_until_a_restore_or_a_recovery(tmp_path: 
         assert running(hosts)["web"] == web
 
 
+def test_restore_after_a_power_cut_starts_each_program_on_its_last_host(tmp_path: Path) -> None:
+    spread = "[program:cache]\ncommand = sleep 1000\nstartsecs = 0\nfailover = spread\n"
+    with cluster(tmp_path, programs=PROGRAMS + spread) as hosts:
+        conf = hosts.by_name["beta"].conf
+        hosts.start(*hosts.names)
+        wait_for(lambda: len(running(hosts)) == 4, hosts.logs, every_s=EVERY_S)
+        for name in "web", "cache":
+            succeed(hosts, "alpha", "move", name, "gamma", "--yes")
+        succeed(hosts, "alpha", "cluster", "backup", tmp_path / "backup.json")
+
+        hosts.kill_host(*hosts.names)
+        for table in tmp_path.glob("*/supervisord.state/table.bin"):
+            table.write_bytes(b"rubbish")
+        for host in hosts.by_name.values():
+            host.start()
+        wait_warning(hosts, "table_incomplete")
+        status = run("status", "-c", conf).stdout
+        assert "too few hosts could read" in status.splitlines()[0]
+        assert "Progressing" not in status
+        why = run("why", "web", "-c", conf).stdout
+        assert "supvisors cluster restore" in why
+        assert "by itself" not in why
+        assert running(hosts) == {}
+        print(status, why)
+
+        succeed(hosts, "beta", "cluster", "restore", tmp_path / "backup.json", "--yes")
+        wait_for(lambda: len(running(hosts)) == 4, hosts.logs, every_s=EVERY_S)
+        on_gamma = hosts.by_name["gamma"].rpc().supervisor
+        assert [name for name in ("web", "cache") if not on_gamma.getProcessInfo(name)["pid"]] == []
+
+
 def test_single_host_starts_what_its_saved_stops_allow_and_warns(tmp_path: Path) -> None:
     with cluster(tmp_path, names=["alpha"], programs=PROGRAMS) as hosts:
         start_all_but_batch(hosts)

@@ -154,7 +154,7 @@ def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -
     'directors' option become the directors.
 
     If too few hosts could read their assignment table, the master starts nothing until you run this
-    command or restore a backup. Programs whose stop was lost then start.
+    command or restore a backup. Programs whose stop or disable was lost then start.
     """
     agent = server.connect(conf)
     if not yes:
@@ -165,11 +165,12 @@ def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -
             "and programs will run twice if a missing host is still running."
             if missing
             else "All hosts are running. The cluster will continue with the newest assignment "
-            "table that it finds. Recent changes may be lost, so stopped programs may start."
+            "table that it finds. Recent changes may be lost, so stopped or disabled programs may "
+            "start."
         )
     with waiting_for("the reachable directors to respond"):
         agent.recover_quorum()
-    text = "the reachable directors are taking over. Hint: see 'supvisors status'"
+    text = "the cluster continues with the reachable hosts. Hint: see 'supvisors status'"
     print_result("recover_quorum", True, text, as_json)
 
 

@@ -315,6 +315,7 @@ def _print_applications(
         headers.append("STANDBYS")
 
     scheduled = {each["namespec"].partition(":")[0] for each in found["jobs"] if each["next_ms"]}
+    is_table_incomplete = any(each["code"] == "table_incomplete" for each in found["problems"])
     rows = []
     for body in found["applications"]:
         name = body["application_name"]
@@ -332,6 +333,8 @@ def _print_applications(
             row += [state_text(body), _failures(body)]
         if name in standbys and not found["master"]:
             row.append(Text("none without a master", BUSY))
+        elif name in standbys and is_table_incomplete:
+            row.append(Text("none until the state is restored", BUSY))
         elif standbys:
             row.append(_standbys_text(standbys.get(name)))
         rows.append(tuple(row))

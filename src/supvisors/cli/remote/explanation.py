@@ -96,7 +96,9 @@ class Explanation:
             return
 
         cause = f"nothing can start here, because {causes.cause_of(self._status, masterless)}"
-        if self._processes.keys().isdisjoint(causes.awaiting_master(self._status)):
+        if masterless["code"] == "table_incomplete":  # it has a master, but needs an operator
+            yield "Warning" if self._hosts else "Cause", cause
+        elif self._processes.keys().isdisjoint(causes.awaiting_master(self._status)):
             yield from self._own_lines()
             yield "Warning", cause
             if self._hosts:

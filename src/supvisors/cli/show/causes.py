@@ -255,6 +255,8 @@ def _missing_hosts(status: StatusBody) -> list[str]:
 def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
     if problem["code"] == "directors_unreachable" and "cluster" in status:
         return f"this host cannot reach {listed(status['cluster']['directors'], 'or')}"
+    if problem["code"] == "table_incomplete":
+        return "too few hosts could read their assignment table"
     if problem["code"] != "no_quorum":
         return "this host reaches no working master"
 

@@ -14,6 +14,7 @@ from supvisors.core.cluster.lease import TTL_S
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.protocol.messages import AbsentPeer, Digests
+from supvisors.core.replication.table import TABLE_INCOMPLETE
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.model import AddressState, HealthLevel
 from supvisors.domain.notice import RULE_OPTIONS_INVALID, Notice, format_duration
@@ -67,6 +68,10 @@ def diagnose(
         reason = "the master cannot reach enough hosts, so it starts nothing"
         title = "The cluster has no quorum"
         yield Finding(None, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
+    elif coordinator.table.is_incomplete:
+        title = "The cluster has lost stored state"
+        reason = str(TABLE_INCOMPLETE)
+        yield Finding(TABLE_INCOMPLETE, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
 
     if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
         yield from _about_peers(coordinator, digests, drained, now)

@@ -24,6 +24,7 @@ from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
 from supvisors.core.protocol.records import (
     NO_CAUSE,
     RULES,
+    ApplicationRecord,
     Assignment,
     Cause,
     CauseKind,
@@ -31,6 +32,7 @@ from supvisors.core.protocol.records import (
     DesiredState,
     Key,
     RulesRecord,
+    RunRecord,
     is_pattern_scope,
     slot_key,
 )
@@ -54,7 +56,7 @@ class RestorePlan:
 
     Attributes:
         entries, fenced, absent: the changes of the hosts, which are always safe to make.
-        rules, desired, assignments: the records that are committed together.
+        rules, desired, assignments, applications: the records that are committed together.
         waiting_for: the hosts that must report first, because these records could start a program
             that is already running there.
         host_changes, changes, skipped: the same for operators, and the parts that are left out.
@@ -66,6 +68,7 @@ class RestorePlan:
     rules: RulesRecord | None = None
     desired: dict[Key, DesiredState] = field(default_factory=dict)
     assignments: list[Assignment] = field(default_factory=list)
+    applications: list[ApplicationRecord] = field(default_factory=list)
     waiting_for: list[str] = field(default_factory=list)
     host_changes: list[str] = field(default_factory=list)
     changes: list[str] = field(default_factory=list)
@@ -151,7 +154,17 @@ class Backups:
             rules=self._rules.stored if self._rules.stored.timestamp else None,
             desired=tuple(record for record in records if record.timestamp),
             completed=tuple(filter(None, map(_completion, outcomes))),
+            homes=tuple((name, home) for name in names if (home := self._slots.record(name).home)),
+            last_hosts=tuple(filter(None, map(self._last_host, outcomes))),
         )
+
+    def _last_host(self, outcome: SlotOutcome) -> tuple[str, str] | None:
+        """Return a service with the host that may have its data, unless its home covers it."""
+        slot = outcome.slot
+        is_colocated = self._slots.record(application_of(slot.namespec)).home
+        if slot.assignment is None or slot.replica or not slot.rule.is_service or is_colocated:
+            return None
+        return slot.namespec, slot.assignment.worked_on or slot.assignment.run.address
 
     def _is_unrepeatable(self, outcome: SlotOutcome) -> bool:
         """Return whether restoring a program's start could rerun a job or lose its arguments."""
@@ -213,10 +226,12 @@ class Backups:
             # A command or the end of a run that comes before the commit must count as later.
             self._desired.raise_timestamp(record.timestamp)
 
-        for each in (*written, *plan.assignments):
+        for each in (*written, *plan.assignments, *plan.applications):
             self._table.write(each)
         for assignment in plan.assignments:
             self._control_loop.mark(assignment.key)
+        for application in plan.applications:
+            self._control_loop.mark_application(application.name)
         return [*written, *self._table.accept_as_complete()]
 
     def plan(self, backup: Backup) -> RestorePlan:
@@ -231,6 +246,7 @@ class Backups:
                 self._plan_record(plan, record, rules)
         for assignment in backup.completed:
             self._plan_completion(plan, assignment)
+        self._plan_places(plan, backup)
         if self.is_table_incomplete:
             plan.changes.append("let the master start and move programs again")
         has_starts = any(each.start.timestamp for each in plan.desired.values())
@@ -447,6 +463,30 @@ class Backups:
         run = replace(saved.run, round=self._slots.record(application_of(namespec)).round)
         plan.assignments.append(Assignment(namespec, saved.replica, run))
         plan.changes.append(f"record that {namespec} has completed on {run.address}")
+
+    def _plan_places(self, plan: RestorePlan, backup: Backup) -> None:
+        """Let programs that have not run since return to their hosts, which may have their data."""
+        for name, home in backup.homes:
+            record = self._slots.record(name)
+            if not record.home:
+                plan.applications.append(replace(record, home=home))
+                plan.changes.append(f"prefer {home} for the next start of {name}")
+
+        for namespec, host in backup.last_hosts:
+            if self._table.get(slot_key(namespec)) is not None or self._runs(namespec, ""):
+                continue
+            # This run precedes every start, and a program prefers the host of its last run.
+            run = RunRecord(
+                host,
+                incarnation="",
+                run_id=0,
+                round=self._slots.record(application_of(namespec)).round,
+                phase=Phase.STOPPED_BY_COMMAND,
+                is_alive=False,
+                has_started=True,
+            )
+            plan.assignments.append(Assignment(namespec, "", run, worked_on=host))
+            plan.changes.append(f"prefer {host} for the next start of {namespec}")
 
     def _runs(self, namespec: str, replica: str) -> list[Run]:
         """Return the last run that each host reports for a program or one of its replicas."""

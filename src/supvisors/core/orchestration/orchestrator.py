@@ -714,7 +714,7 @@ class Orchestrator:
 
     def _has_current_table(self) -> bool:
         """Return whether the statuses that this agent derives are those of the master."""
-        if self._leadership.master is None:
+        if self._leadership.master is None or self._table.is_incomplete:
             return False
 
         # A follower often lacks the latest batch for a moment, which must not interrupt a start.

@@ -512,6 +512,8 @@ class Backup:
         taken_ns: when it was made, in POSIX ns.
         desired: only the starts, stops, disables, counts and drains that currently apply.
         completed: the runs that have completed and are not to be repeated.
+        homes: each colocated application with its `ApplicationRecord.home`.
+        last_hosts: each other service that runs once, with the host on which it last worked.
     """
 
     cluster_id: Count
@@ -524,6 +526,8 @@ class Backup:
     rules: RulesRecord | None = None
     desired: tuple[DesiredState, ...] = ()
     completed: tuple[Assignment, ...] = ()
+    homes: tuple[tuple[Name, Text], ...] = ()
+    last_hosts: tuple[tuple[str, Name], ...] = ()
 
 
 @immutable

@@ -136,7 +136,7 @@ class Store(ABC):
     def warnings(self) -> tuple[Notice, ...]:
         """The warnings for operators about problems with replicating or saving the table."""
         notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else None
-        return tuple(filter(None, (self.table.obstacle, notice)))
+        return tuple(filter(None, (self.table.problem, notice)))
 
     @property
     def may_exit(self) -> bool:

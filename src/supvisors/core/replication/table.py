@@ -20,10 +20,11 @@ WHILE_NOT_COMMITTED: Final = (
 )
 TABLE_INCOMPLETE: Final = Notice(
     "table_incomplete",
-    "the master starts and moves nothing, because too few hosts could read their assignment "
-    f"table, so it is unknown what was stopped and where programs belong. {WHILE_NOT_COMMITTED}",
-    "run 'supvisors cluster restore FILE' with your latest backup. Without one, stop the programs "
-    "that must not run, then run 'supvisors cluster recover'",
+    "too few hosts could read their assignment table, so the master starts and moves nothing. Each "
+    "host only restarts its running programs",
+    "run 'supvisors cluster restore FILE' with your latest backup. Without one, run 'supvisors "
+    "cluster recover', but first stop the programs that were stopped or disabled, and those that "
+    "need the data of one host",
 )
 _CLUSTER_KEY: Final = ClusterRecord().key
 

@@ -30,6 +30,7 @@ NO_MASTER_ALERT: Final = "warnings:no_master"
 _SHARED_CODES: Final = frozenset(
     {
         *PROBLEM_OF_PHASE,
+        "table_incomplete",
         "update_failed",
         "update_overdue",
         "label_unknown",
