@@ -73,6 +73,12 @@ def _placement_order(outcome: SlotOutcome) -> int:
 def _with_new_run(
     cluster: Cluster, application: Application, slot: Slot, attempt: Attempt, host: str
 ) -> Slot:
+    # `status_of_runs` rules these out before a slot becomes STARTABLE, whatever the hosts report.
+    assert not slot.live_runs, "a new run would be a second copy"
+    assert not slot.desired.is_stopped, "a stop must hold"
+    assert not slot.desired.is_surplus, "a lower scale must hold"
+    assert cluster.ending is None, "nothing starts while the cluster ends"
+
     report = slot.reports.get(host)
     highest_run_id = report.highest_run_id if report is not None else 0
     run = RunRecord(
