@@ -6,14 +6,20 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ConciliationStrategy, StartingFailureStrategy
-from tests.support.checker.builder import HOSTS, Builder, rule
+from supvisors.domain.model import (
+    ApplicationRule,
+    ConciliationStrategy,
+    Distribution,
+    StartingFailureStrategy,
+)
+from tests.support.checker.builder import HOSTS, Builder, rule, with_rule
 from tests.support.checker.check import check
 from tests.support.checker.history import (
     NEVER,
     Action,
     Ending,
     FaultKind,
+    Interval,
     Origin,
     Result,
     RulesChange,
@@ -99,6 +105,23 @@ def test_only_a_host_that_the_earlier_passes_have_missed_needs_no_back_off(
     history.run(DB, "gamma", 101, 101.9, Ending.START_FAILED)
     history.run(DB, "alpha", 102)
     assert history.violations() == violations
+
+
+@pytest.mark.parametrize(("is_unhealthy", "is_early"), [(True, False), (False, True)])
+def test_retry_needs_no_back_off_if_its_application_moves_for_an_unhealthy_program(
+    is_unhealthy: bool, is_early: bool
+) -> None:
+    colocated = ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE)
+    history = with_rule(Builder({DB: rule(), WEB: rule()}), colocated)
+    for start_s in (1, 10, 20, 35):
+        history.run(DB, "alpha", start_s, start_s + 5, Ending.CRASHED)
+    web = history.run(WEB, "alpha", 1, 40.5, Ending.CRASHED)
+    if is_unhealthy:
+        web.health_restarts.append(Interval(40.2))
+
+    history.run(DB, "beta", 41)
+    history.run(WEB, "beta", 41)
+    assert ("cause/back-off" in history.violations()) == is_early
 
 
 @pytest.mark.parametrize(("limit", "violations"), [(3, set()), (2, {"cause/restart-limit"})])

@@ -100,7 +100,11 @@ def _pause_start_s(cluster: HistoryView, slot: Slot, previous: Run, run: Run) ->
     if not cluster.is_colocated(slot) or cluster.place(slot, run.host) == home:
         return previous.end_s
     lasts = filter(None, (s.last_ended(run.start_s) for s in cluster.members(slot.application)))
-    failed = (each for each in lasts if each.has_failed and cluster.place(slot, each.host) == home)
+    failed = [each for each in lasts if each.has_failed and cluster.place(slot, each.host) == home]
+
+    # A program that its host has given up as unhealthy is due at once.
+    if any(each.was_stopped_unhealthy for each in failed):
+        return -math.inf
     return min((each.end_s for each in failed), default=previous.end_s)
 
 
