@@ -41,7 +41,7 @@ from tests.stress.chaos.host import UNAVAILABLE
 from tests.stress.chaos.testbed import HOSTILE, Engine, Layout, Testbed, testbed_in_namespaces
 from tests.stress.chaos.workload import APPLICATIONS, DEADLINES, STOPPED_PROGRAM
 from tests.support.checker.check import check
-from tests.support.checker.history import NEVER, FaultKind, History
+from tests.support.checker.history import NEVER, FaultKind, History, Interval
 from tests.support.checker.report import Report
 from tests.support.live.cluster import pause
 from tests.support.live.harness import wait_for
@@ -129,6 +129,7 @@ class Runner:
     usages: Sequence[Usage] = ()
     _clients: list[Client] = field(default_factory=list)
     _late_client: Client | None = None
+    _storms: list[Interval] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         hosts = self.testbed.hosts
@@ -148,6 +149,7 @@ class Runner:
 
     def run(self, storm: Storm) -> Verdict:
         """Run the phases of a storm, up to the first one that ends with a failure."""
+        self._storms.append(Interval(time.monotonic()))
         with self.testbed.hostile_member(storm.seed + storm.number):
             try:
                 with self.testbed.clone(storm.faults):
@@ -157,6 +159,7 @@ class Runner:
             supervisords = [host.supervisord for host in self.testbed.hosts.values()]
             self.usages = list(filter(None, map(usage_of, supervisords)))
         verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)
+        self._storms[-1].end_s = verdict.now_s
         if not verdict.failures:
             self.issue(storm.calm_commands)
             verdict = self.settle()
@@ -193,7 +196,7 @@ class Runner:
     def check(self, *, expects_no_warnings: bool = False) -> Verdict:
         """Run the checker and all other checks once."""
         statuses = {name: self._status(name) for name in self.testbed.live_hosts}
-        history = self.testbed.history()
+        history = replace(self.testbed.history(), storms=self._storms)
         now_s = time.monotonic()
         warnings = {
             name: [warning for warning in status["warnings"] if HOSTILE not in warning]
@@ -251,12 +254,20 @@ class Runner:
 
     def _run_lasting_faults(self, storm: Storm) -> Verdict:
         """Add one fault after another, and require the cluster to settle while they last."""
+        # Each lasting fault after the first overlaps the earlier ones. New rules are no such fault.
+        overlapping = [f for f in storm.lasting_faults if f.kind is not Kind.RULES_APPLIED][1:]
+        overlap = Interval(NEVER)
+        self._storms.append(overlap)
+
         for fault in storm.lasting_faults:
+            if fault in overlapping:
+                overlap.start_s = min(overlap.start_s, time.monotonic())
             self.testbed.begin(fault)
             if (verdict := self.settle()).failures:
                 return verdict
         self.testbed.repair()
         verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)
+        overlap.end_s = verdict.now_s
         if not verdict.failures:
             self._restore(replace(storm, commands=(), calm_commands=()))
             verdict = self.settle(expects_no_warnings=True)

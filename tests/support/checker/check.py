@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from tests.support.checker.availability import check_availability
 from tests.support.checker.causes import Causes
-from tests.support.checker.commands import check_commands
+from tests.support.checker.commands import check_command_results, check_commands_finish
 from tests.support.checker.convergence import check_convergence
-from tests.support.checker.deployments import check_deployments
+from tests.support.checker.deployments import check_deployments, check_deployments_proceed
 from tests.support.checker.health import check_health
 from tests.support.checker.history import History
 from tests.support.checker.move_after import check_move_after
@@ -37,21 +37,39 @@ def check(history: History, now_s: float) -> Report:
     cluster = HistoryView(history, now_s)
     causes = Causes(cluster)
     report = Report()
-    check_causes(cluster, causes, report)
+    _check_what_always_holds(cluster, causes, report)
+
+    outside_storms = Report(ignored=history.storms)
+    _check_order_causes_and_timing(cluster, causes, outside_storms)
+    report.violations += outside_storms.violations
+    report.exemptions += outside_storms.exemptions
+
+    report.violations.sort(key=lambda violation: violation.at_s)
+    return report
+
+
+def _check_what_always_holds(cluster: HistoryView, causes: Causes, report: Report) -> None:
     check_one_copy(cluster, report)
     check_stops_hold(cluster, report)
+    check_pauses(cluster, report)
+
+    # Once the faults have ended, the cluster converges.
+    check_convergence(cluster, causes, report)
+    check_availability(cluster, causes, report)
+    check_commands_finish(cluster, causes, report)
+    check_deployments(cluster, report)
+
+
+def _check_order_causes_and_timing(cluster: HistoryView, causes: Causes, report: Report) -> None:
+    """Check the properties that depend on what the master knew, which a storm leaves open."""
+    check_causes(cluster, causes, report)
     check_start_order(cluster, causes, report)
     check_stop_order(cluster, causes, report)
     check_application_order(cluster, causes, report)
     check_rolling_restarts(cluster, causes, report)
     check_placement(cluster, causes, report)
     check_health(cluster, causes, report)
-    check_commands(cluster, causes, report)
-    check_convergence(cluster, causes, report)
-    check_availability(cluster, causes, report)
+    check_command_results(cluster, report)
     check_no_harm(cluster, causes, report)
     check_move_after(cluster, report)
-    check_deployments(cluster, report)
-    check_pauses(cluster, report)
-    report.violations.sort(key=lambda violation: violation.at_s)
-    return report
+    check_deployments_proceed(cluster, report)

@@ -13,21 +13,31 @@ from tests.support.checker.safety import agent_starts, partition
 from tests.support.checker.slots import RESTART_ACTIONS, HistoryView, Slot
 
 
-def check_commands(cluster: HistoryView, causes: Causes, report: Report) -> None:
-    """Check the response to every command and the work that it promised."""
+def check_commands_finish(cluster: HistoryView, causes: Causes, report: Report) -> None:
+    """Check that every command is answered, and that accepted restarts and drains finish."""
     for command in cluster.history.commands:
         if command.result is Result.PENDING:
             report.add(cluster.overdue(Property.COMMANDS, "unanswered", f"{command} is pending"))
+        if command.result is Result.SUCCEEDED and command.action in RESTART_ACTIONS:
+            _check_restart_finishes(cluster, causes, command, report)
+    _check_drains_finish(cluster, causes, report)
+
+
+def check_command_results(cluster: HistoryView, report: Report) -> None:
+    """Check that each reported success or failure was true, and that drained hosts are avoided."""
+    for command in cluster.history.commands:
+        at_s = command.answered_s
         if command.result is Result.SUCCEEDED and command.waits:
             for run, detail in _unfinished_work(cluster, command):
                 detail = f"{command} reported success, but {detail}"
-                violation = Violation(
-                    Property.COMMANDS, "false-success", command.answered_s, detail
-                )
+                violation = Violation(Property.COMMANDS, "false-success", at_s, detail)
                 report.add(violation, _out_of_contact(cluster, command, run))
-        if command.action in RESTART_ACTIONS:
-            _check_restart(cluster, causes, command, report)
-    _check_drains(cluster, causes, report)
+
+        is_failed_restart = command.result is Result.FAILED and command.action in RESTART_ACTIONS
+        if is_failed_restart and _is_false_failure(cluster, command):
+            detail = f"{command} reported a failure, but everything was restarted"
+            report.add(Violation(Property.COMMANDS, "false-failure", at_s, detail))
+    _check_drained_hosts(cluster, report)
 
 
 def _out_of_contact(cluster: HistoryView, command: Command, run: Run | None) -> Exemption | None:
@@ -144,13 +154,10 @@ def _is_uncontested(cluster: HistoryView, slot: Slot, command: Command, until_s:
     return not is_contested and not slot.may_be_held(command.issued_s, until_s)
 
 
-def _check_restart(cluster: HistoryView, causes: Causes, command: Command, report: Report) -> None:
+def _check_restart_finishes(
+    cluster: HistoryView, causes: Causes, command: Command, report: Report
+) -> None:
     slots = [slot for slot in cluster.slots if command in slot.commands]
-    if command.result is Result.FAILED and _is_false_failure(cluster, command, slots):
-        detail = f"{command} reported a failure, but everything was restarted"
-        report.add(Violation(Property.COMMANDS, "false-failure", command.answered_s, detail))
-    if command.result is not Result.SUCCEEDED:
-        return
     if command.action is Action.ROLLING_RESTART and any(
         _may_halt(cluster, s, command) for s in slots
     ):
@@ -173,7 +180,7 @@ def _may_halt(cluster: HistoryView, slot: Slot, command: Command) -> bool:
     return is_down or is_late or any(run.end_s < NEVER == slot.ready_s(run) for run in runs)
 
 
-def _is_false_failure(cluster: HistoryView, command: Command, slots: list[Slot]) -> bool:
+def _is_false_failure(cluster: HistoryView, command: Command) -> bool:
     """Return whether a restart went perfectly and the host that reported on it could know that."""
     timeline = cluster.timeline
     issued_s = command.issued_s
@@ -189,7 +196,7 @@ def _is_false_failure(cluster: HistoryView, command: Command, slots: list[Slot])
     # After a fault, the host may have given up just before the last report arrived.
     known_s = at_s if timeline.is_calm(issued_s, at_s) else at_s - cluster.deadlines.message_s
     restarted = 0
-    for slot in slots:
+    for slot in (slot for slot in cluster.slots if command in slot.commands):
         runs = [run for run in slot.runs if run.end_s > issued_s and run.start_s < at_s]
         if not runs and slot.rule.start_sequence <= 0 and command.action is not Action.RESTART:
             continue
@@ -233,7 +240,7 @@ def _may_have_returned(cluster: HistoryView, slot: Slot, run: Run, drained_s: fl
     return False
 
 
-def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
+def _check_drained_hosts(cluster: HistoryView, report: Report) -> None:
     for slot, run in agent_starts(cluster):
         drain = cluster.drained[run.host].certainly_set(run.start_s)
         if (
@@ -247,6 +254,9 @@ def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
             detail = f"{run} was placed on a drained host, after {drain}"
             violation = Violation(Property.COMMANDS, "drain-ignored", run.start_s, detail)
             report.add(violation, drain.exemption)
+
+
+def _check_drains_finish(cluster: HistoryView, causes: Causes, report: Report) -> None:
     for slot in cluster.slots:
         for run in slot.alive(cluster.now_s) if slot.rule.single else ():
             drain = cluster.drained[run.host].certainly_set(cluster.now_s)

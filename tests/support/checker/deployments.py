@@ -31,17 +31,26 @@ _CLOCK_RATE_MAX: Final = 1.02
 _Finding = tuple[str, str]
 
 
+def check_deployments_proceed(cluster: HistoryView, report: Report) -> None:
+    """Check that a deployment without a fault skips no host, and fails only for a reason."""
+    for deployment in cluster.history.deployments:
+        ended_s = deployment.ended_s
+        if ended_s < NEVER and cluster.timeline.is_calm(deployment.began_s, ended_s):
+            for kind, detail in _needless_setbacks(cluster.history, deployment):
+                report.add(Violation(Property.DEPLOYMENT, kind, ended_s, detail))
+
+
 def check_deployments(cluster: HistoryView, report: Report) -> None:
-    """Check the result of each deployment, and the state in which they have left the hosts."""
+    """Check that deployments end, that each success is earned, and what they leave on the hosts."""
     history = cluster.history
-    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
     if running := [each for each in history.deployments if each.ended_s == NEVER]:
         for each in running:
             report.add(cluster.overdue(Property.DEPLOYMENT, "unfinished", f"{each} never ends"))
         return
 
-    for deployment in history.deployments:
-        for kind, detail in _wrong_results(cluster, deployment):
+    exemption = Exemption.PARTITION if _may_have_diverged(history) else None
+    for deployment in (each for each in history.deployments if each.has_succeeded):
+        for kind, detail in _unearned_success(cluster, deployment):
             report.add(Violation(Property.DEPLOYMENT, kind, deployment.ended_s, detail), exemption)
 
     for host, state in history.host_states.items():
@@ -68,17 +77,17 @@ def _may_have_diverged(history: History) -> bool:
 # --- the result --------------------------------------------------------------------------------
 
 
-def _wrong_results(cluster: HistoryView, deployment: Deployment) -> Iterator[_Finding]:
-    is_calm = cluster.timeline.is_calm(deployment.began_s, deployment.ended_s)
-    if is_calm and deployment.skipped:
+def _needless_setbacks(history: History, deployment: Deployment) -> Iterator[_Finding]:
+    if deployment.skipped:
         yield "skipped", f"{deployment} went on without {deployment.skipped[0]}, which had no fault"
-
-    if deployment.has_succeeded:
-        for host in _took_part(deployment):
-            yield from _missing_evidence(cluster.history, deployment, host)
-        yield from _ignored_failures(cluster, deployment)
-    elif is_calm and not _has_reason_to_fail(cluster.history, deployment):
+    if not (deployment.has_succeeded or _has_reason_to_fail(history, deployment)):
         yield "good-release-failed", f"{deployment} had a good release, and there was no fault"
+
+
+def _unearned_success(cluster: HistoryView, deployment: Deployment) -> Iterator[_Finding]:
+    for host in _took_part(deployment):
+        yield from _missing_evidence(cluster.history, deployment, host)
+    yield from _ignored_failures(cluster, deployment)
 
 
 def _took_part(deployment: Deployment) -> list[str]:

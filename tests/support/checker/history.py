@@ -302,7 +302,7 @@ class Ending(Enum):
 
 @dataclass
 class Interval:
-    """A part of a run."""
+    """A period, such as a part of a run."""
 
     start_s: float
     end_s: float = NEVER
@@ -471,6 +471,7 @@ class History:
     Attributes:
         clock_offsets: every setting of any host's wall clock, as (when, seconds ahead).
         director_changes: the directors after each promotion or demotion, as (when, names).
+        storms: the periods from the first of some overlapping faults until the cluster has settled.
     """
 
     configuration: Configuration
@@ -488,6 +489,7 @@ class History:
     deployments: list[Deployment] = field(default_factory=list)
     host_states: dict[str, HostState] = field(default_factory=dict)
     pauses: list[Pause] = field(default_factory=list)
+    storms: list[Interval] = field(default_factory=list)
 
     def slow_stops(self, at_s: float) -> list[Run]:
         """Return the runs with a long `stopwaitsecs` that have begun to stop by a time."""

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+
+from tests.support.checker.history import Interval
 
 
 class Property(StrEnum):
@@ -65,13 +68,20 @@ class Violation:
 
 @dataclass
 class Report:
-    """The violations of a history in chronological order, and the use of each exemption."""
+    """The violations of a history in chronological order, and the use of each exemption.
+
+    Attributes:
+        ignored: the periods in which violations are not recorded.
+    """
 
     violations: list[Violation] = field(default_factory=list)
     exemptions: Counter[Exemption] = field(default_factory=Counter)
+    ignored: Sequence[Interval] = ()
 
     def add(self, violation: Violation, unless: Exemption | None = None) -> None:
         """Record a violation, or count the exemption that excuses it."""
+        if any(each.start_s <= violation.at_s < each.end_s for each in self.ignored):
+            return
         if unless is None:
             self.violations.append(violation)
         else:
