@@ -8,7 +8,7 @@ from typing import Any, Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.domain.model import ProcessRule, ProcessState
+from supvisors.domain.model import ProcessRule, ProcessState, RunningFailureStrategy
 from tests.support.checker.history import Action
 from tests.support.sim import mutants
 from tests.support.sim.faults import Fault
@@ -198,6 +198,26 @@ def test_simulator_rejects_a_core_that_withholds_its_statuses() -> None:
     scenario, _ = CASES["a follower restarts"]
     failures = run_world(scenario.world(NeverConfirms)).failures
     assert "invariant/statuses-are-published-in-time" in failures
+
+
+def test_program_that_only_a_lost_host_has_stays_known_after_a_change_of_master() -> None:
+    """Alpha's new agent declares gamma lost again, with only its table and beta's record."""
+    rule = ProcessRule(
+        start_sequence=1, running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS
+    )
+    world = Scenario(
+        rules={"blog:store": rule, "blog:web": rule},
+        programs={"blog:store": Program(missing_on=("alpha", "beta"))},
+        limits=PeerLimits(tick_period_s=0.25, auto_fence=True),
+        faults=(
+            Fault(15.0, "cut off", ("gamma",), 3.3),
+            Fault(41.77, "restart agent", ("alpha",), 4.3),
+        ),
+        lasts_s=55.0,
+    ).world()
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+    assert [loss.host for loss in world.history.losses] == ["gamma", "gamma"]
 
 
 def test_outdated_loss_record_of_a_follower_does_not_replace_newer_states() -> None:
