@@ -16,8 +16,9 @@ from supvisors.domain.model import (
 )
 from tests.support.sim.clone_world import DIRECTORS, MESH, NATS, STAR, CloneWorld, agent_of, runs_db
 from tests.support.sim.faults import Fault
+from tests.support.sim.generator import TOPOLOGIES, find_world
 from tests.support.sim.host import Host
-from tests.support.sim.runs import WORLDS, run_world
+from tests.support.sim.runs import run_world
 
 CLONE_IP: Final = "10.0.0.99"
 LONG: Final = pytest.mark.long("soak")
@@ -242,9 +243,9 @@ def test_a_host_is_probed_at_its_new_ip_address_after_the_directors_restart() ->
 
 
 @LONG
-@pytest.mark.parametrize(("world", "seed"), [("mesh", 2001), ("star", 2004), ("nats", 2007)])
-def test_randomly_cloned_host_is_rejected_and_violates_no_property(world: str, seed: int) -> None:
-    simulation = WORLDS[world](seed)
+@pytest.mark.parametrize("world", TOPOLOGIES)
+def test_randomly_cloned_host_is_rejected_and_violates_no_property(world: str) -> None:
+    simulation = find_world(world, lambda each: each.plan.cloned and not each.plan.is_storm)
     outcome = run_world(simulation)
     assert not outcome.failures, outcome
     assert simulation.clones.random is not None

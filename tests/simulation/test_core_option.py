@@ -37,7 +37,7 @@ class CoreOptionWorld(ScriptedWorld):
             application_rules={"shop": ApplicationRule(1)},
             quorum=None,
         )
-        super().__init__(1, plans=lambda _: plan, workload=workload)
+        super().__init__(plan, workload)
         self._every(0.1, self.probes.poll)
 
     def masters(self) -> set[str | None]:

@@ -39,7 +39,7 @@ class DemoWorld(ScriptedWorld):
         )
         lists = dict.fromkeys(HOSTS, HOSTS)
         plan = Plan(False, lists, dict.fromkeys(HOSTS, 0.0), PeerLimits(), (), 0.0)
-        super().__init__(seed, plans=lambda _rng: plan, workload=workload)
+        super().__init__(plan, workload, seed=seed)
         self.histories: dict[str, SystemHistory] = {}
         self._every(0.5, lambda: self._checks.poll(may_hang=False))
         self.start(*HOSTS)

@@ -17,8 +17,9 @@ from tests.support.sim.deployment_scenarios import (
     split_pair,
     together,
 )
+from tests.support.sim.generator import TOPOLOGIES, find_world
 from tests.support.sim.releases import Version
-from tests.support.sim.runs import WORLDS, run_world
+from tests.support.sim.runs import run_world
 from tests.support.sim.workload import Program
 from tests.support.sim.world import World
 
@@ -230,11 +231,9 @@ def test_repair_replaces_a_deployment_that_waits_for_its_release() -> None:
     assert releases(world) == [3, 3, 3]
 
 
-@pytest.mark.parametrize(
-    ("name", "seed"), [("mesh", 33327), ("mesh", 33120), ("star", 33077), ("nats", 33087)]
-)
-def test_random_seed_deploys_without_a_violation(name: str, seed: int) -> None:
-    world = WORLDS[name](seed)
+@pytest.mark.parametrize("name", TOPOLOGIES)
+def test_random_seed_deploys_without_a_violation(name: str) -> None:
+    world = find_world(name, lambda world: world.workload.released and not world.plan.is_storm)
     outcome = run_world(world)
     assert not outcome.failures, outcome
     assert world.history.deployments

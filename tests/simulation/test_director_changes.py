@@ -48,7 +48,7 @@ class ChangingWorld(TableWorld):
             for name in NAMES
         }
         plan = Plan(False, lists, {}, PeerLimits(), (), 1e6, topology=topology, directors=directors)
-        StarWorld.__init__(self, 1, plans=lambda _: plan, workload=SITE)
+        StarWorld.__init__(self, plan, SITE)
         self.outputs = []
         self.responses: dict[object, CompleteRequest] = {}
         self._request = FIRST_REQUEST

@@ -20,10 +20,8 @@ from supvisors.domain.model import (
     ProcessStatus,
     SupvisorsStatus,
 )
-from tests.support.sim.faults import storm
+from tests.support.sim.generator import UNMANAGED, random_world
 from tests.support.sim.invariant import InvariantError
-from tests.support.sim.workload import PLAIN
-from tests.support.sim.world import World
 
 
 class DropsProcessChanges(Core):
@@ -171,7 +169,7 @@ def broken_rules(make_core: type[Core]) -> Iterator[str]:
     rules = set()
     for seed in range(1, 25):
         try:
-            World(seed, make_core=make_core, plans=storm, workload=PLAIN).run()
+            random_world(UNMANAGED, seed, make_core=make_core).run()
         except InvariantError as broken:
             yield broken.rule
             rules.add(broken.rule)

@@ -53,7 +53,7 @@ class FailingServiceWorld(ScriptedWorld):
         lists = dict.fromkeys(HOSTS, HOSTS)
         limits = PeerLimits(tick_period_s=60.0)
         plan = Plan(False, lists, dict.fromkeys(HOSTS, 0.0), limits, (), 0.0)
-        super().__init__(1, plans=lambda _rng: plan, workload=workload)
+        super().__init__(plan, workload)
         self.entries = SystemHistory(None)
         self.hook = Receiver()
         self.start(*self.hosts)

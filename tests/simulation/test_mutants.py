@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
-from functools import cache
+from dataclasses import replace
 from typing import Final
 
 import pytest
@@ -11,117 +10,26 @@ import pytest
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
 from supvisors.core.reconciler import move_after, moves, placement
-from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
+from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule, Topology
 from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.supervision.runs import health, tracker
 from tests.support.checker.history import Action
 from tests.support.checker.report import Property
 from tests.support.sim import mutants
-from tests.support.sim.baseline import TEST_SEEDS
 from tests.support.sim.deployment_scenarios import DEPLOYMENT_PATCHES
 from tests.support.sim.faults import Fault
+from tests.support.sim.generator import random_world
 from tests.support.sim.health import LIVENESS, READINESS
+from tests.support.sim.pauses import pause_once
 from tests.support.sim.runs import run_seed, run_world
 from tests.support.sim.scenarios import SCENARIOS, Scenario
 from tests.support.sim.workload import Program
+from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
 
-TOPOLOGIES: Final = ("mesh", "star", "nats")
-
-
-@dataclass(frozen=True)
-class Mutant:
-    """A broken core.
-
-    Attributes:
-        failure: the `property/kind` that it must violate.
-        seed: a world and a seed that reject it. If a change of timing spoils that seed, the test
-            tries the `TEST_SEEDS` of every topology.
-    """
-
-    core: type[Core]
-    failure: str
-    seed: tuple[str, int]
-
-
-MUTANTS: Final = {
-    "moves-continue-programs": Mutant(
-        mutants.with_strategy(Strategy.CONTINUE, Strategy.RESTART_PROCESS),
-        "cause/start",
-        ("nats", 1),
-    ),
-    "has-no-back-off": Mutant(
-        mutants.with_slots(mutants.forget_restart_attempts), "cause/back-off", ("star", 7)
-    ),
-    "stops-a-program-unasked": Mutant(mutants.stopping("office:desk"), "cause/stop", ("mesh", 6)),
-    "stops-an-unmanaged-program": Mutant(
-        mutants.stopping("yard:gate"), "cause/outside-rules", ("mesh", 2)
-    ),
-    "starts-a-second-copy": Mutant(
-        mutants.with_outputs(mutants.start_here_too), "one-copy/duplicate", ("mesh", 5)
-    ),
-    "leaves-conflicts-unresolved": Mutant(
-        mutants.with_policy(conciliation=ConciliationStrategy.USER),
-        "one-copy/unresolved",
-        ("mesh", 7),
-    ),
-    "ignores-stops": Mutant(mutants.IgnoresStops, "stop-holds/started", ("mesh", 1)),
-    "loses-stop-commands": Mutant(
-        mutants.dropping(mutants.is_stop_command), "stop-holds/still-running", ("mesh", 2)
-    ),
-    "repeats-jobs": Mutant(mutants.RepeatsJobs, "job-once/repeated", ("mesh", 6)),
-    "does-not-wait-for-init-jobs": Mutant(
-        mutants.with_rules(lambda rule: replace(rule, wait_exit=False)), "order/start", ("mesh", 6)
-    ),
-    "ignores-restarts": Mutant(
-        mutants.with_desired(restart=NO_CAUSE), "commands/restart-unfinished", ("nats", 2)
-    ),
-    "answers-early": Mutant(mutants.AnswersEarly, "commands/false-success", ("mesh", 2)),
-    "always-reports-failure": Mutant(
-        mutants.with_outputs(mutants.fail_every_response), "commands/false-failure", ("mesh", 29)
-    ),
-    "never-responds": Mutant(
-        mutants.dropping(mutants.is_response), "commands/unanswered", ("mesh", 2)
-    ),
-    "starts-nothing-by-itself": Mutant(
-        mutants.with_slots(mutants.ignore_rules_start), "convergence/never-started", ("mesh", 6)
-    ),
-    "adds-no-replicas": Mutant(
-        mutants.with_slots(mutants.hide_replica_hosts), "convergence/never-started", ("mesh", 5)
-    ),
-    "responds-twice": Mutant(
-        mutants.with_outputs(lambda output: [output] * (1 + mutants.is_response(output))),
-        "invariant/every-request-gets-one-response",
-        ("mesh", 2),
-    ),
-    "never-ends-a-plan": Mutant(
-        mutants.without("views._plans.forget"),
-        "invariant/every-plan-and-command-finishes",
-        ("mesh", 6),
-    ),
-    "keeps-stops-from-the-plugin": Mutant(
-        mutants.with_outputs(mutants.clear_instructions), "invariant/convergence", ("mesh", 2)
-    ),
-    "sends-before-the-commit": Mutant(
-        mutants.without("_table.is_committed", True),
-        "invariant/a-command-follows-its-commit",
-        ("mesh", 5),
-    ),
-    "sends-before-jetstream-has-stored": Mutant(
-        mutants.without("_table.is_committed", True),
-        "invariant/a-command-follows-its-commit",
-        ("nats", 2),
-    ),
-    "overlooks-changes-of-hosts": Mutant(
-        mutants.without("control_loop.mark_host"),
-        "invariant/the-incremental-result-equals-a-full-evaluation",
-        ("mesh", 5),
-    ),
-    "never-warns": Mutant(
-        mutants.NeverWarns, "invariant/a-warning-names-each-program-that-is-down", ("mesh", 2)
-    ),
-}
+#: A broken core, the `property/kind` that it must violate, and a scenario in which it does.
+Mutant = tuple[type[Core], str, Scenario]
 
 
 def rule(*hosts: str, strategy: Strategy = Strategy.RESTART_PROCESS) -> ProcessRule:
@@ -148,8 +56,139 @@ ALWAYS_HANGS: Final = Scenario(
 )
 IGNORES_READINESS: Final = mutants.with_slots(mutants.ignore_readiness)
 
-#: The mutants that few seeds reject, each with the failure that it must cause in a scenario.
-SCRIPTED_MUTANTS: Final = {
+ONE_SERVICE: Final = Scenario(rules={"shop:db": rule("gamma", "alpha")})
+STOP_OF_DB: Final = replace(ONE_SERVICE, commands=((30.0, "alpha", Action.STOP, "shop:db"),))
+RESTART_OF_DB: Final = replace(ONE_SERVICE, commands=((30.0, "alpha", Action.RESTART, "shop:db"),))
+INIT_JOB: Final = Scenario(
+    rules={
+        "shop:load": replace(rule("gamma"), wait_exit=True),
+        "shop:db": replace(rule("beta"), start_sequence=2),
+    },
+    programs={"shop:load": Program(exits=True, runtime_s=(5.0, 5.0))},
+)
+SENDS_BEFORE_THE_COMMIT: Final = mutants.without("_table.is_committed", True)
+
+#: The mutants that break what must always hold, so that a storm rejects them too.
+STORM_MUTANTS: Final[dict[str, Mutant]] = {
+    "starts-a-second-copy": (
+        mutants.with_outputs(mutants.start_here_too),
+        "one-copy/duplicate",
+        ONE_SERVICE,
+    ),
+    "leaves-conflicts-unresolved": (
+        mutants.with_policy(conciliation=ConciliationStrategy.USER),
+        "one-copy/unresolved",
+        SCENARIOS["replaced-copy-is-stopped-after-a-pause"],
+    ),
+    "ignores-stops": (
+        mutants.IgnoresStops,
+        "stop-holds/started",
+        replace(STOP_OF_DB, waits=False, programs={"shop:db": Program(stop_time_s=(8.0, 8.0))}),
+    ),
+    "loses-stop-commands": (
+        mutants.dropping(mutants.is_stop_command),
+        "stop-holds/still-running",
+        replace(STOP_OF_DB, waits=False),
+    ),
+    "sends-before-the-commit": (
+        SENDS_BEFORE_THE_COMMIT,
+        "invariant/a-command-follows-its-commit",
+        ONE_SERVICE,
+    ),
+    "sends-before-jetstream-has-stored": (
+        SENDS_BEFORE_THE_COMMIT,
+        "invariant/a-command-follows-its-commit",
+        replace(ONE_SERVICE, topology=Topology.NATS),
+    ),
+    "starts-nothing-by-itself": (
+        mutants.with_slots(mutants.ignore_rules_start),
+        "convergence/never-started",
+        ONE_SERVICE,
+    ),
+    "adds-no-replicas": (
+        mutants.with_slots(mutants.hide_replica_hosts),
+        "convergence/never-started",
+        Scenario(rules={"office:clock": replace(rule("*"), single=False)}),
+    ),
+    "ignores-restarts": (
+        mutants.with_desired(restart=NO_CAUSE),
+        "commands/restart-unfinished",
+        replace(RESTART_OF_DB, waits=False),
+    ),
+    "never-responds": (mutants.dropping(mutants.is_response), "commands/unanswered", STOP_OF_DB),
+    "responds-twice": (
+        mutants.with_outputs(lambda output: [output] * (1 + mutants.is_response(output))),
+        "invariant/every-request-gets-one-response",
+        STOP_OF_DB,
+    ),
+    "never-ends-a-plan": (
+        mutants.without("views._plans.forget"),
+        "invariant/every-plan-and-command-finishes",
+        RESTART_OF_DB,
+    ),
+    "keeps-stops-from-the-plugin": (
+        mutants.with_outputs(mutants.clear_instructions),
+        "invariant/convergence",
+        STOP_OF_DB,
+    ),
+    "overlooks-changes-of-hosts": (
+        mutants.without("control_loop.mark_host"),
+        "invariant/the-incremental-result-equals-a-full-evaluation",
+        replace(ONE_SERVICE, commands=((30.0, "alpha", Action.DRAIN, "gamma"),), waits=False),
+    ),
+    "never-warns": (
+        mutants.NeverWarns,
+        "invariant/a-warning-names-each-program-that-is-down",
+        Scenario(
+            rules={"shop:db": rule("gamma", strategy=Strategy.CONTINUE)}, faults=(CRASH_OF_DB,)
+        ),
+    ),
+}
+
+#: The mutants that break the order, the causes or the timing, and that many seeds reject.
+INCIDENT_MUTANTS: Final[dict[str, Mutant]] = {
+    "moves-continue-programs": (
+        mutants.with_strategy(Strategy.CONTINUE, Strategy.RESTART_PROCESS),
+        "cause/start",
+        Scenario(
+            rules={"shop:db": rule("gamma", "beta", strategy=Strategy.CONTINUE)},
+            faults=(Fault(30.0, "lose power", ("gamma",), 20.0),),
+        ),
+    ),
+    "has-no-back-off": (
+        mutants.with_slots(mutants.forget_restart_attempts),
+        "cause/back-off",
+        Scenario(
+            rules={"shop:db": rule("gamma")},
+            faults=(Fault(30.0, "crashes soon", ("shop:db", "gamma"), 30.0),),
+        ),
+    ),
+    "stops-a-program-unasked": (
+        mutants.stopping("blog:store"),
+        "cause/stop",
+        Scenario(rules={"blog:store": rule("gamma")}, lasts_s=45.0),
+    ),
+    "stops-an-unmanaged-program": (
+        mutants.stopping("yard:gate"),
+        "cause/outside-rules",
+        replace(ONE_SERVICE, programs={"yard:gate": Program(autostart=1.0)}, lasts_s=45.0),
+    ),
+    "repeats-jobs": (mutants.RepeatsJobs, "job-once/repeated", INIT_JOB),
+    "does-not-wait-for-init-jobs": (
+        mutants.with_rules(lambda rule: replace(rule, wait_exit=False)),
+        "order/start",
+        INIT_JOB,
+    ),
+    "answers-early": (mutants.AnswersEarly, "commands/false-success", RESTART_OF_DB),
+    "always-reports-failure": (
+        mutants.with_outputs(mutants.fail_every_response),
+        "commands/false-failure",
+        RESTART_OF_DB,
+    ),
+}
+
+#: The mutants that few seeds reject.
+RARE_MUTANTS: Final[dict[str, Mutant]] = {
     "ignores-required": (
         mutants.with_rules(lambda rule: replace(rule, required=False)),
         "order/start",
@@ -306,35 +345,42 @@ SCRIPTED_MUTANTS: Final = {
         ),
     ),
 }
+MUTANTS: Final = STORM_MUTANTS | INCIDENT_MUTANTS | RARE_MUTANTS
 
 
-@cache
-def passes_without_mutation(world: str, seed: int) -> bool:
-    return not run_seed(world, seed).failures
+#: The scenarios that the real core has passed. Several mutants share a scenario.
+_passed: list[Scenario] = []
 
 
-def first_rejection(mutant: Mutant) -> tuple[str, int] | None:
-    """Return a world and a seed that passes with the real core and fails with the mutant."""
-    candidates = [(world, seed) for seed in TEST_SEEDS for world in TOPOLOGIES]
-    for world, seed in [mutant.seed, *candidates]:
-        is_rejected = mutant.failure in run_seed(world, seed, mutant.core).failures
-        if is_rejected and passes_without_mutation(world, seed):
-            return world, seed
-    return None
+def assert_real_core_passes(scenario: Scenario) -> None:
+    if scenario not in _passed:
+        assert run_world(scenario.world()).failures == {}
+        _passed.append(scenario)
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_deliberately_broken_core_fails_a_random_simulation_that_the_real_core_passes(
-    name: str,
-) -> None:
-    assert first_rejection(MUTANTS[name]) is not None
-
-
-@pytest.mark.parametrize("name", SCRIPTED_MUTANTS)
 def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(name: str) -> None:
-    core, failure, scenario = SCRIPTED_MUTANTS[name]
-    assert run_world(scenario.world()).failures == {}
-    assert failure in run_world(scenario.world(core)).failures
+    core, failure, scenario = MUTANTS[name]
+    assert_real_core_passes(scenario)
+
+    checked = replace(scenario, is_storm=name in STORM_MUTANTS)
+    assert failure in run_world(checked.world(core)).failures
+
+
+@pytest.mark.long("soak")
+@pytest.mark.parametrize("name", STORM_MUTANTS | INCIDENT_MUTANTS)
+def test_deliberately_broken_core_fails_a_random_seed_that_the_real_core_passes(name: str) -> None:
+    core, failure, scenario = MUTANTS[name]
+    world = scenario.topology.name.lower()
+    seeds = (
+        seed
+        for seed in range(200)
+        if random_world(world, seed).plan.is_storm == (name in STORM_MUTANTS)
+    )
+    assert any(
+        failure in run_seed(world, seed, core).failures and not run_seed(world, seed).failures
+        for seed in seeds
+    )
 
 
 #: The failure, the scenario, and the attribute that is replaced, with its value.
@@ -372,7 +418,7 @@ def test_deliberately_patched_code_fails_a_scenario_that_the_real_code_passes(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     failure, scenario, (owner, attribute, value) = PATCHES[name]
-    assert run_world(scenario.world()).failures == {}
+    assert_real_core_passes(scenario)
     monkeypatch.setattr(owner, attribute, value)
     assert failure in run_world(scenario.world()).failures
 
@@ -380,15 +426,28 @@ def test_deliberately_patched_code_fails_a_scenario_that_the_real_code_passes(
 MOVED_DURING_PAUSE: Final = "pause/moved"
 
 
-def test_core_that_holds_no_paused_program_fails_a_seed(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert run_seed("paused-mesh", 3016).failures == {}
+def paused_and_restarted() -> World:
+    """Return a simulation that restarts a paused service, which is not on its preferred host."""
+    commands = (
+        (5.0, "alpha", Action.DRAIN, "gamma"),
+        (15.0, "alpha", Action.UNDRAIN, "gamma"),
+        (35.0, "alpha", Action.RESTART, "shop:db"),
+    )
+    world = replace(ONE_SERVICE, commands=commands, lasts_s=50.0).world()
+    pause_once(world, "shop", at_s=30.0, for_s=25.0)
+    return world
+
+
+def test_core_that_holds_no_paused_program_fails_a_scenario(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert run_world(paused_and_restarted()).failures == {}
     monkeypatch.setattr(placement, "held_host", lambda _application, _slot: "")
-    assert MOVED_DURING_PAUSE in run_seed("paused-mesh", 3016).failures
+    assert MOVED_DURING_PAUSE in run_world(paused_and_restarted()).failures
 
 
 def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
-    failures = [mutant.failure for mutant in MUTANTS.values()]
-    failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
+    failures = [failure for _, failure, _ in MUTANTS.values()]
     failures += [failure for failure, _, _ in PATCHES.values()]
     failures += [failure for failure, _, _ in DEPLOYMENT_PATCHES.values()]
     failures.append(MOVED_DURING_PAUSE)

@@ -40,7 +40,7 @@ def scripted(
     heal_s = max(fault.at_s + fault.for_s for fault in faults) + 4.0
     plan = Plan(False, lists, starts_s, PeerLimits(), faults, heal_s)
     plan = replace(plan, topology=topology, directors=DIRECTORS)
-    return StarWorld(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)
+    return StarWorld(plan, workload, make_core=make_core)
 
 
 @pytest.mark.parametrize("topology", Topology)

@@ -71,7 +71,7 @@ class HostCommandWorld(ScriptedWorld):
         )
         lists = dict.fromkeys(HOSTS, HOSTS)
         plan = Plan(False, lists, dict.fromkeys(HOSTS, 0.0), PeerLimits(), (), 0.0)
-        super().__init__(1, plans=lambda _rng: plan, workload=workload)
+        super().__init__(plan, workload)
         self._responses: dict[object, CompleteRequest] = {}
         self._requests = 0
         self._every(POLL_INTERVAL_S, self.probes.poll)

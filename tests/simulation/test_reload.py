@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
+from itertools import count, islice
 from random import Random
 from typing import Final
 
 import pytest
 
 from supvisors.core.protocol.records import NO_STORED_RULES
-from tests.support.sim.baseline import expected_failures
+from tests.support.sim.generator import TOPOLOGIES, random_world
 from tests.support.sim.host import Agent, Host
-from tests.support.sim.runs import WORLDS, run_world
+from tests.support.sim.runs import run_world
 from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
@@ -52,26 +54,22 @@ def _leads(agent: Agent | None) -> bool:
     return agent is not None and agent.last_heartbeat is not None and agent.last_heartbeat.leads
 
 
-@pytest.mark.parametrize(
-    ("topology", "seeds"),
-    [
-        pytest.param("mesh", (1, 3), id="mesh"),
-        pytest.param("star", (7,), id="star"),
-        pytest.param("nats", (7,), id="nats"),
-        pytest.param("mesh", range(9, 21, 2), id="many-mesh", marks=pytest.mark.long("soak")),
-        pytest.param("star", range(21, 27, 2), id="many-star", marks=pytest.mark.long("soak")),
-        pytest.param("nats", range(27, 33, 2), id="many-nats", marks=pytest.mark.long("soak")),
-    ],
-)
-def test_all_hosts_end_with_the_stored_rules(topology: str, seeds: range) -> None:
+def storms(topology: str) -> Iterator[tuple[int, World]]:
+    """Yield the storms in which no other operator changes the rules, with their seeds."""
+    for seed in count():
+        world = random_world(topology, seed)
+        if world.plan.is_storm and not (world.workload.released or world.workload.edited_rules):
+            yield seed, world
+
+
+@pytest.mark.parametrize("storm_count", [1, pytest.param(5, marks=pytest.mark.long("soak"))])
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+def test_all_hosts_end_with_the_stored_rules(topology: str, storm_count: int) -> None:
     stored_count = 0
-    for seed in seeds:
-        world = WORLDS[topology](seed)
+    for seed, world in islice(storms(topology), storm_count):
         RuleEditors(world, seed)
         outcome = run_world(world)
-        assert set(outcome.failures) == expected_failures("reload").get(str(seed), set()), (
-            f"seed {seed}: {outcome}"
-        )
+        assert not outcome.failures, f"seed {seed}: {outcome}"
         agents = [host.agent for host in world.hosts.values() if host.agent is not None]
         for master in filter(_leads, agents):
             stored = master.core.table.stored.get(NO_STORED_RULES.key)

@@ -1,10 +1,9 @@
-"""Random seeds and scripted scenarios fail exactly as `expected_failures.toml` lists."""
+"""Random seeds and scripted scenarios violate no property."""
 
 from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -12,55 +11,37 @@ from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from tests.simulation.__main__ import main
 from tests.support.checker.history import NEVER, Action, Result
 from tests.support.checker.report import Exemption
-from tests.support.sim import baseline
 from tests.support.sim.expected_state import unexplained
 from tests.support.sim.faults import Fault
-from tests.support.sim.runs import PAUSED_WORLDS, WORLDS, Outcome, run_seed, run_world, summary
+from tests.support.sim.generator import TEST_SEEDS, TOPOLOGIES, UNMANAGED, find_world, random_world
+from tests.support.sim.pauses import has_pauses
+from tests.support.sim.runs import Outcome, failure_reports, run_seed, run_world, summary
 from tests.support.sim.scenarios import SCENARIOS, Scenario
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program
-from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("seed", baseline.TEST_SEEDS)
-@pytest.mark.parametrize("world", WORLDS)
-def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
-    world: str, seed: int
-) -> None:
-    differences = list(baseline.differences(world, {seed: run_seed(world, seed)}))
-    assert not differences, "\n".join(differences)
-
-
-@pytest.mark.parametrize(
-    ("world", "seed"),
-    [
-        *(("mesh", seed) for seed in (14062, 32076, 84050, 990072)),
-        *(("nats", seed) for seed in (31000, 31030, 31174, 31177)),
-        *(
-            ("star", seed)
-            for seed in (14002, 23126, 25018, 25043, 25098, 31043, 31062, 31123, 31176, 32011)
-        ),
-        *(("nats", seed) for seed in (14060, 14069, 15020, 15037, 16002, 16039, 23143, 25054)),
-    ],
-)
-def test_seed_that_once_found_a_bug_has_no_failure(world: str, seed: int) -> None:
+@pytest.mark.parametrize("seed", TEST_SEEDS)
+@pytest.mark.parametrize("world", TOPOLOGIES)
+def test_random_simulation_has_no_failure(world: str, seed: int) -> None:
     outcome = run_seed(world, seed)
     assert not outcome.failures, outcome
 
 
-@pytest.mark.parametrize(("world", "seed"), [("star", 920039), ("mesh", 920055), ("nats", 920077)])
-def test_random_simulation_with_waits_before_a_move_has_no_failure(world: str, seed: int) -> None:
-    outcome = run_seed(world, seed)
+@pytest.mark.parametrize("seed", TEST_SEEDS[:6])
+def test_random_simulation_without_rules_has_no_failure(seed: int) -> None:
+    outcome = run_seed(UNMANAGED, seed)
     assert not outcome.failures, outcome
 
 
-@pytest.mark.parametrize("seed", [3001, 3002])
-@pytest.mark.parametrize("world", PAUSED_WORLDS)
-def test_random_simulation_with_pauses_has_no_failure(world: str, seed: int) -> None:
-    outcome = run_seed(world, seed)
+@pytest.mark.parametrize("name", TOPOLOGIES)
+def test_random_simulation_with_pauses_has_no_failure(name: str) -> None:
+    world = find_world(name, lambda world: world.plan.is_storm and has_pauses(world))
+    outcome = run_world(world)
     assert not outcome.failures, outcome
+    assert world.history.pauses
 
 
 def test_pending_application_restart_is_evaluated_again_when_its_only_host_fills_up() -> None:
@@ -120,54 +101,39 @@ def test_program_needs_no_warning_while_a_restart_of_its_application_holds_it_ba
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_scripted_scenario_has_only_the_failures_listed_in_the_baseline(name: str) -> None:
+def test_scripted_scenario_has_no_failure(name: str) -> None:
     outcome = run_world(SCENARIOS[name].world())
-    assert outcome.failures.keys() == baseline.expected_failures("scenarios").get(name, set()), (
-        outcome
-    )
+    assert not outcome.failures, outcome
 
 
 @pytest.mark.parametrize(
-    ("name", "seed"),
+    "name",
     [
-        ("star", 2),
-        pytest.param("mesh", 25, marks=pytest.mark.long("soak")),
-        pytest.param("nats", 3, marks=pytest.mark.long("soak")),
+        "mesh",
+        pytest.param("star", marks=pytest.mark.long("soak")),
+        pytest.param("nats", marks=pytest.mark.long("soak")),
     ],
 )
-def test_incremental_result_equals_a_full_recomputation_after_every_step(
-    name: str, seed: int
-) -> None:
-    world = WORLDS[name](seed)
+def test_incremental_result_equals_a_full_recomputation_after_every_step(name: str) -> None:
+    world = find_world(name, lambda world: world.workload.crashes and len(world.hosts) > 2)
     world.watch.equivalence_every = 1
     outcome = run_world(world)
     assert not outcome.failures, outcome
 
 
-def test_every_listed_scenario_exists() -> None:
-    assert baseline.expected_failures("scenarios").keys() <= SCENARIOS.keys()
-
-
 def test_same_seed_gives_the_same_trace_and_another_seed_does_not() -> None:
     traces = Trace(), Trace(), Trace()
     for seed, trace in zip((2, 2, 3), traces, strict=True):
-        run_world(World(seed, trace))
+        run_world(random_world("mesh", seed, trace=trace))
     assert len(traces[0].lines) > 100
     assert traces[0].lines == traces[1].lines != traces[2].lines
 
 
-def test_baseline_comparison_reports_both_new_and_fixed_failures(tmp_path: Path) -> None:
-    file = tmp_path / "expected.toml"
-    file.write_text('[live]\ntest_one = "anchor"\n')
+def test_report_of_a_failed_seed_has_its_violations_and_the_command_that_replays_it() -> None:
     failing = Outcome({"order/start": "web did not wait"})
-    baseline.record({"mesh": {1: failing, 2: Outcome()}}, file)
-    assert file.read_text().startswith("[live]\ntest_one")
-    assert list(baseline.differences("mesh", {1: failing, 2: Outcome()}, file)) == []
-    fixed, new = baseline.differences("mesh", {1: Outcome(), 2: failing}, file)
-    assert "seed 1" in fixed
-    assert "order/start" in fixed
-    assert "make sim SEED=2" in new
-    assert "web did not wait" in new
+    (report,) = failure_reports({"star": {1: Outcome(), 2: failing}})
+    assert 'make sim SEED=2 ARGS="--world star"' in report
+    assert "web did not wait" in report
 
 
 def test_summary_counts_failed_seeds_by_property_and_exemptions_by_cluster_type() -> None:
@@ -181,8 +147,3 @@ def test_summary_counts_failed_seeds_by_property_and_exemptions_by_cluster_type(
 def test_command_line_prints_the_summary(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--world", "mesh", "--seeds", "1", "--jobs", "1"]) == 0
     assert Exemption.PARTITION in capsys.readouterr().out
-
-
-@pytest.mark.slow
-def test_new_director_declares_a_host_lost_that_was_silent_before_its_first_table() -> None:
-    assert run_seed("paused-nats", 4078).failures == {}

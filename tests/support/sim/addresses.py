@@ -7,13 +7,12 @@ from random import Random
 
 from supvisors.domain.model import Topology
 from tests.support.sim.faults import Plan
-from tests.support.sim.workload import FIRST_FULL_SEED, Workload
+from tests.support.sim.workload import Workload
 
 
-def with_addresses(workload: Workload, plan: Plan, seed: int) -> Workload:
+def with_addresses(workload: Workload, plan: Plan, rng: Random) -> Workload:
     """Return a workload in which some programs select their hosts by label or by index."""
-    rng = Random(f"addresses of {seed}")
-    if seed < FIRST_FULL_SEED or rng.random() < 0.4:
+    if rng.random() < 0.4:
         return workload
     hosts = tuple(plan.lists)
     # If the address lists differ in order, a selector must name hosts (docs/program-options.md).

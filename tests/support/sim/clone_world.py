@@ -54,7 +54,7 @@ class CloneWorld(ScriptedWorld, StarWorld):
             application_rules={"shop": ApplicationRule(1)},
             quorum=quorum,
         )
-        super().__init__(1, plans=lambda _rng: plan, workload=workload, has_machines=True)
+        super().__init__(plan, workload, has_machines=True)
         self.original = self.hosts[host]
         self._responses: list[CompleteRequest] = []
         for each in self.hosts.values():

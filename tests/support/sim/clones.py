@@ -35,10 +35,6 @@ from tests.support.sim.invariant import InvariantError
 from tests.support.sim.liveness import SimulatedProbes
 from tests.support.sim.scheduler import Scheduler
 
-#: Regression tests replay lower seeds, so those must not change.
-FIRST_CLONE_SEED: Final = 2000
-#: The share of those seeds that have a clone.
-CLONE_SHARE: Final = 0.4
 #: How long after a fault a host may still be unreachable.
 RECOVERY_S: Final = 12.0
 
@@ -189,9 +185,7 @@ class Clones:
         self._hosts = hosts
         self._witnesses = probes
         self._plan = plan
-        is_wanted = seed >= FIRST_CLONE_SEED and len(hosts) > 1
-        is_wanted = is_wanted and self._rng.random() < CLONE_SHARE
-        self._original = self._rng.choice(sorted(hosts)) if is_wanted else ""
+        self._original = plan.cloned
         self.random: Clone | None = None
 
     def boot(self, name: str, *, has_disk: bool = True, is_subscribed: bool = True) -> Clone:

@@ -22,10 +22,8 @@ from tests.support.sim.host import Agent, Host
 from tests.support.sim.operators import Operators
 from tests.support.sim.releases import Version
 from tests.support.sim.scheduler import Action, Scheduler
-from tests.support.sim.workload import BASIC_STRATEGIES, FIRST_DEPLOYMENT_SEED, Program, Workload
+from tests.support.sim.workload import BASIC_STRATEGIES, Program, Workload
 
-#: The share of the seeds that deploy.
-DEPLOYING_SHARE: Final = 0.4
 #: The default of `--healthy-time`, and a short `--timeout` within which a silent host is skipped.
 HEALTHY_TIME_S: Final = 10
 TIMEOUT_S: Final = 70
@@ -47,12 +45,8 @@ _WORKERS: Final = (GROUP, "worker_0"), (GROUP, "worker_1")
 _SERVER: Final = Program(autostart=1.0, autorestart="unexpected")
 
 
-def with_releases(workload: Workload, seed: int) -> Workload:
-    """Return the workload of a seed. In some, it is the group of `groups.py` with releases."""
-    rng = Random(f"releases of {seed}")
-    if seed < FIRST_DEPLOYMENT_SEED or rng.random() >= DEPLOYING_SHARE:
-        return workload
-
+def with_releases(workload: Workload, rng: Random) -> Workload:
+    """Return a workload that has only the group of `groups.py`, and releases."""
     # A worker that takes minutes to stop would make the seed several times as long.
     programs = {key: each for key, each in workload.programs.items() if key[0] == GROUP}
     for key in _WORKERS:
@@ -119,9 +113,9 @@ class Deployer:
 
     # --- the plan of a seed ----------------------------------------------------------------
 
-    def schedule(self, seed: int, plan: Plan, workload: Workload) -> None:
+    def schedule(self, rng: Random, plan: Plan, workload: Workload) -> None:
         """Schedule a release, mostly just before a fault, and what the operator does next."""
-        rng = self._rng = Random(f"deployments of {seed}")
+        self._rng = rng
         at_s = CALM_S + rng.uniform(0.0, 5.0)
         if plan.faults and rng.random() < 0.8:
             at_s = max(FIRST_FAULT_S, rng.choice(plan.faults).at_s + rng.uniform(-16.0, 2.0))
@@ -131,7 +125,7 @@ class Deployer:
         defects = ["cannot start", "crashes soon"]
         if workload.process_rules[":".join(workload.released[0])].readiness:
             defects += ["never ready"] * 2
-        defect = rng.choice(defects) if rng.random() < 0.45 else ""
+        defect = rng.choice(defects) if rng.random() < _bad_share(plan) else ""
         self._later(at_s, partial(self.release, defect, changes_rules=rng.random() < 0.5))
 
         self._restores_files = rng.random() < 0.7
@@ -279,6 +273,13 @@ class Deployer:
                     is_reported=_is_reported(view, name),
                     files=host.files.written.number,
                 )
+
+
+def _bad_share(plan: Plan) -> float:
+    """Return the probability of a bad release, which only a storm combines with other faults."""
+    if plan.is_storm:
+        return 0.45
+    return 0.9 if plan.has_broken_programs else 0.0
 
 
 def _is_master(agent: Agent) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from random import Random
 from typing import Final
 
@@ -10,16 +11,33 @@ from supvisors.core.protocol.outputs import DirectorsChanged, Output, SendHeartb
 from supvisors.core.protocol.records import DirectorRecord
 from supvisors.domain.model import Topology
 from tests.support.checker.history import History
-from tests.support.sim.faults import FIRST_FAULT_S, Plan
+from tests.support.sim.faults import FIRST_FAULT_S, Fault, Plan
 from tests.support.sim.host import Agent, Host
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.operators import Operators
 from tests.support.sim.scheduler import Scheduler
 
-#: Regression tests replay lower seeds, which must therefore stay as they are.
-FIRST_CHANGE_SEED: Final = 2000
 #: With fewer directors, the loss of one host would end the cluster.
 DIRECTORS_MIN: Final = 3
+
+
+def with_role_changes(plan: Plan, rng: Random) -> Plan:
+    """Return a storm, in half of the cases with promotions and demotions.
+
+    Half of these come just before or during a fault.
+    """
+    if not plan.directors or rng.random() < 0.5:
+        return plan
+
+    changes = []
+    for _ in range(rng.randint(2, 8)):
+        at_s = rng.uniform(min(FIRST_FAULT_S, plan.heal_s), plan.heal_s)
+        if plan.faults and rng.random() < 0.5:
+            fault = rng.choice(plan.faults)
+            at_s = fault.at_s + rng.choice([-0.02, -0.3, -1.5, fault.for_s / 2])
+        if 0.0 < at_s < plan.heal_s:
+            changes.append(Fault(at_s, "change role"))
+    return replace(plan, faults=(*plan.faults, *changes))
 
 
 class DirectorChanges:
@@ -39,7 +57,6 @@ class DirectorChanges:
         operators: Operators,
         history: History,
     ) -> None:
-        self._seed = seed
         self._rng = Random(f"directors of {seed}")
         self._plan = plan
         self._scheduler = scheduler
@@ -55,22 +72,8 @@ class DirectorChanges:
         """The directors according to the latest record."""
         return self.records[-1].names if self.records else self._plan.directors
 
-    def schedule(self) -> None:
-        """Schedule random commands, half of them just before or during a fault."""
-        rng = self._rng
-        if self._seed < FIRST_CHANGE_SEED or not self._plan.directors or rng.random() < 0.5:
-            return
-        for host in self._hosts.values():
-            host.give_roster(tuple(self._hosts))
-        for _ in range(rng.randint(2, 8)):
-            at_s = rng.uniform(min(FIRST_FAULT_S, self._plan.heal_s), self._plan.heal_s)
-            if self._plan.faults and rng.random() < 0.5:
-                fault = rng.choice(self._plan.faults)
-                at_s = fault.at_s + rng.choice([-0.02, -0.3, -1.5, fault.for_s / 2])
-            if 0.0 < at_s < self._plan.heal_s:
-                self._scheduler.schedule(at_s, self._issue)
-
-    def _issue(self) -> None:
+    def issue_random(self) -> None:
+        """Promote or demote a host, unless that would endanger the cluster."""
         rng = self._rng
         at = rng.choice(list(self._hosts))
         members = [name for name in self._hosts if name not in self.directors]

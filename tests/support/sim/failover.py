@@ -7,14 +7,11 @@ from random import Random
 
 from supvisors.domain.model import ProcessRule
 from supvisors.rules import parse_rules
-from tests.support.sim.workload import FIRST_FAILOVER_SEED, Workload
+from tests.support.sim.workload import Workload
 
 
-def with_failover(workload: Workload, seed: int) -> Workload:
+def with_failover(workload: Workload, rng: Random) -> Workload:
     """Return a workload in which some applications have `failover` and `autostart`."""
-    if seed < FIRST_FAILOVER_SEED:
-        return workload
-    rng = Random(f"failover of {seed}")
     applications = dict(workload.application_rules)
     rules = dict(workload.process_rules)
     programs = dict(workload.programs)

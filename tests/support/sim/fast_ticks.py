@@ -9,7 +9,6 @@ from typing import Final
 from supvisors.domain.model import Topology
 from tests.support.sim.faults import Plan
 
-FIRST_FAST_SEED: Final = 11000
 #: The share is small, because the additional heartbeats make such a seed slower.
 FAST_SHARE: Final = 0.25
 FAST_TICK_S: Final = {Topology.MESH: 0.25, Topology.STAR: 0.25, Topology.NATS: 0.5}
@@ -17,9 +16,9 @@ FAST_TICK_S: Final = {Topology.MESH: 0.25, Topology.STAR: 0.25, Topology.NATS: 0
 _PAUSES: Final = frozenset({"freeze host", "freeze agent", "kill agent"})
 
 
-def with_fast_ticks(plan: Plan, seed: int) -> Plan:
+def with_fast_ticks(plan: Plan, rng: Random) -> Plan:
     """Return the plan of a seed, in some cases with a short `tick_period`."""
-    if seed < FIRST_FAST_SEED or Random(f"ticks of {seed}").random() >= FAST_SHARE:
+    if rng.random() >= FAST_SHARE:
         return plan
     tick_s = FAST_TICK_S[plan.topology]
     shortened = _PAUSES if plan.gentle and not plan.may_be_silent else frozenset()

@@ -1,8 +1,7 @@
-"""Generates the faults of a simulation from its seed.
+"""The faults of a simulation, and the storms that a seed can have.
 
-There are three styles. A *storm* has many overlapping faults of every kind. A *gentle* plan has
-only faults that must not make a host look dead. A plan of *incidents* has a few short bursts of
-related faults with calm periods between them, in which the checker excuses nothing.
+A *storm* has faults that overlap each other and the operators' commands. A *gentle* storm has only
+faults that must not make a host look dead. `incidents.py` generates the other kind of seed.
 """
 
 from __future__ import annotations
@@ -14,7 +13,6 @@ from typing import Final, Literal
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.domain.model import Topology
-from tests.support.sim.workload import FIRST_FULL_SEED
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")
 SERVERS: Final = ("n1", "n2", "n3")
@@ -59,7 +57,10 @@ class Plan:
         may_be_silent: a gentle plan in which hosts may become SILENT, but no program may move.
         directors: empty if every address is a director.
         core: the directors of a mesh that vote; empty if all do.
-        has_incidents: programs crash and change only by planned faults, and commands are rare.
+        is_storm: only the properties that must always hold are checked.
+        later_incidents: each is injected once the cluster has settled, with its times from then.
+        has_broken_programs: some may never work, and so no host has a fault or is shut down.
+        cloned: a host of which a clone boots, '' for none.
         final_event: happens after the cluster has settled, to show that it still works.
         is_absence_orderly: `absent` is shut down in order, instead of losing its power.
         has_late_return: a host that stays down boots again, once the others have settled.
@@ -75,7 +76,10 @@ class Plan:
     may_be_silent: bool = False
     topology: Topology = Topology.MESH
     directors: tuple[str, ...] = ()
-    has_incidents: bool = False
+    is_storm: bool = False
+    later_incidents: tuple[tuple[Fault, ...], ...] = ()
+    has_broken_programs: bool = False
+    cloned: str = ""
     final_event: FinalEvent = ""
     core: tuple[str, ...] = ()
     is_absence_orderly: bool = False
@@ -86,9 +90,11 @@ class Plan:
         """Whether a host may be isolated, so that an operator must lift fences at the end."""
         return self.limits.auto_fence or any(fault.kind == "fence" for fault in self.faults)
 
+    @property
+    def all_faults(self) -> list[Fault]:
+        """The planned faults, and those of the later incidents."""
+        return [fault for faults in (self.faults, *self.later_incidents) for fault in faults]
 
-CORE_SHARE: Final = 0.5
-CORE_SIZE: Final = 3
 
 #: The faults that may hide the hosts that they name.
 HIDES_HOSTS: Final = frozenset(
@@ -129,7 +135,7 @@ def _net(kind: str, *values: float) -> Dice:
     return draw
 
 
-def _clock(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+def clock_step(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
     step_s = rng.choice([-1, 1]) * rng.choice(CLOCK_STEPS_S)
     return Fault(at_s, "clock", (rng.choice(names),), 0.0, step_s)
 
@@ -143,10 +149,10 @@ _TWICE: Final = _net("twice", 0.1, 0.5)
 _RELOAD: Final = _one("reload", 0.0, 0.0)
 
 #: Neither drops five heartbeats in a row, except with a negligible probability.
-_GENTLE_LOSSY: Final = (_SLOW, _TWICE, _clock, _net("loss", 0.02, 0.05), _RELOAD)
+_GENTLE_LOSSY: Final = (_SLOW, _TWICE, clock_step, _net("loss", 0.02, 0.05), _RELOAD)
 _GENTLE_CALM: Final = (
     _TWICE,
-    _clock,
+    clock_step,
     _one("freeze host", 0.2, 3.5),
     _one("freeze agent", 0.2, 3.5),
     _one("freeze supervisord", 0.2, 20.0),
@@ -176,7 +182,7 @@ _WILD: Final = (
 _OPERATOR: Final = (_two("fence", 0.0, 0.0), _two("unfence", 0.0, 0.0))
 
 
-#: An incident is one of these outages ...
+#: A burst is one of these outages ...
 _OUTAGES: Final = (
     _one("reboot", 2.0, 10.0),
     _one("lose power", 2.0, 15.0),
@@ -204,24 +210,31 @@ _MEANWHILE: Final = (
     _one("restart other agents", 0.2, 3.0),
     _one("restart other agents", 0.2, 3.0),
     _RELOAD,
-    _clock,
+    clock_step,
 )
 
 
 def in_mesh(rng: Random) -> Plan:
-    """Return a plan for a mesh of one to five hosts."""
-    if rng.random() < 0.45:
-        style = rng.choice([storm] * 6 + [orphans, maintenance, successive_losses])
-        return _with_final_event(rng, style(rng))
-    names = NAMES[: rng.choice([1, 1, 2, 3, 3, 3, 3, 4, 5])]
-    return _with_final_event(rng, _incidents(rng, _lists(rng, names), ()))
+    """Return a storm for a mesh of one to five hosts."""
+    if rng.random() < 0.6:
+        return rng.choice([storm] * 6 + [orphans, maintenance, successive_losses])(rng)
+    return _bursts(rng, mesh_lists(rng), ())
 
 
-def _with_final_event(rng: Random, plan: Plan) -> Plan:
-    events: list[FinalEvent] = ["command", "command", "crash"]
-    if len(plan.lists) > 1 and not plan.gentle and not plan.absent:
-        events += ["host loss", "host loss"]
-    return replace(plan, final_event=rng.choice(events))
+def mesh_lists(rng: Random) -> dict[str, tuple[str, ...]]:
+    """Return the address lists of a mesh of one to five hosts."""
+    return _lists(rng, NAMES[: rng.choice([1, 1, 2, 3, 3, 3, 3, 4, 5])])
+
+
+def star_lists(rng: Random) -> tuple[dict[str, tuple[str, ...]], tuple[str, ...]]:
+    """Return the address lists of three directors and one or two members, and the directors."""
+    names = NAMES[: rng.choice([4, 4, 5])]
+    directors = tuple(rng.sample(names, 3))
+    lists = {
+        name: tuple(each for each in names if name in directors or each in (name, *directors))
+        for name in names
+    }
+    return lists, directors
 
 
 def _command(rng: Random, names: tuple[str, ...], subject: str, at_s: float) -> Fault:
@@ -229,12 +242,12 @@ def _command(rng: Random, names: tuple[str, ...], subject: str, at_s: float) -> 
     return Fault(at_s, "command", (rng.choice(names), subject))
 
 
-def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice, ...]) -> Plan:
-    """Return a plan with one or two incidents, each of which mostly concerns one host."""
+def _bursts(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice, ...]) -> Plan:
+    """Return a storm of one or two short bursts, each of which mostly concerns one host."""
     names = tuple(lists)
     faults = []
     if rng.random() < 0.3:  # clocks that are wrong from the start
-        faults += [_clock(rng, (name,), 0.0) for name in names]
+        faults += [clock_step(rng, (name,), 0.0) for name in names]
     end_s = 0.0
     for _ in range(rng.choice([1, 1, 2])):
         at_s = end_s + CALM_S + rng.uniform(0.0, 5.0)
@@ -258,11 +271,11 @@ def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice
     heal_s = end_s + 1.0
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
     ordered = tuple(sorted(faults, key=lambda fault: fault.at_s))
-    return Plan(False, lists, starts_s, PeerLimits(), ordered, heal_s, absent, has_incidents=True)
+    return Plan(False, lists, starts_s, PeerLimits(), ordered, heal_s, absent)
 
 
 def storm(rng: Random) -> Plan:
-    """Return a storm or a gentle plan for a mesh of two to five hosts."""
+    """Return a storm, which may be gentle, for a mesh of two to five hosts."""
     names = NAMES[: rng.choice([2, 3, 3, 3, 4, 5])]
     gentle = rng.random() < 0.3
     auto_fence = rng.random() < 0.35
@@ -340,7 +353,7 @@ def unplugged(rng: Random) -> Plan:
     fault = Fault(rng.uniform(20.0, 25.0), "cut off", names[-1:], rng.uniform(1.0, 15.0))
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
     lists = dict.fromkeys(names, names)
-    return Plan(False, lists, starts_s, PeerLimits(), (fault,), 45.0, has_incidents=True)
+    return Plan(False, lists, starts_s, PeerLimits(), (fault,), 45.0)
 
 
 def _server(kind: str, low_s: float, high_s: float) -> Dice:
@@ -372,7 +385,7 @@ _GENTLE_NATS: Final = (
     _net("new bucket", 0.0),
 )
 _WILD_HOSTS: Final = (
-    _clock,
+    clock_step,
     _RELOAD,
     _SLOW,
     _one("cut off", 1.0, 25.0),
@@ -391,42 +404,38 @@ _WILD_NATS: Final = (*_WILD_HOSTS, *_GENTLE_NATS, _split, _split, _server("lone 
 _WILD_STAR: Final = (*_WILD_HOSTS, _partition, _partition, _two("cut", 1.0, 25.0), _TWICE)
 
 
-def with_core(plan: Plan, seed: int) -> Plan:
-    """Return the plan of a seed, in some larger meshes with a core of three hosts."""
-    rng = Random(f"core of {seed}")
-    names = tuple(plan.lists)
-    is_suitable = plan.topology is Topology.MESH and len(names) > CORE_SIZE and not plan.core
-    if seed < FIRST_FULL_SEED or not is_suitable or rng.random() >= CORE_SHARE:
-        return plan
-    return replace(plan, core=tuple(rng.sample(names, CORE_SIZE)))
+#: For each topology, the faults of which one makes an incident.
+SINGLE_FAULTS: Final = {
+    Topology.MESH: (*_OUTAGES, *_WILD),
+    Topology.STAR: (*_OUTAGES, *_WILD_STAR),
+    Topology.NATS: (*_OUTAGES, *_WILD_NATS),
+}
+#: Those that are possible with only one host.
+LONE_HOST_FAULTS: Final = (*_OUTAGES, *_GENTLE_CALM)
 
 
 def in_nats_mode(rng: Random) -> Plan:
-    """Return a plan for three directors and their members on three NATS servers."""
-    return _with_final_event(rng, _with_members(rng, Topology.NATS, _GENTLE_NATS, _WILD_NATS))
+    """Return a storm for three directors and their members on three NATS servers."""
+    return _with_members(rng, Topology.NATS, _GENTLE_NATS, _WILD_NATS)
 
 
 def in_star(rng: Random) -> Plan:
-    """Return a plan for three directors and their members in a star."""
-    return _with_final_event(rng, _with_members(rng, Topology.STAR, _GENTLE_CALM, _WILD_STAR))
+    """Return a storm for three directors and their members in a star."""
+    return _with_members(rng, Topology.STAR, _GENTLE_CALM, _WILD_STAR)
 
 
 def _with_members(
     rng: Random, topology: Topology, calm: tuple[Dice, ...], wild: tuple[Dice, ...]
 ) -> Plan:
-    names = NAMES[: rng.choice([4, 4, 5])]
-    directors = tuple(rng.sample(names, 3))
-    lists = {
-        name: tuple(each for each in names if name in directors or each in (name, *directors))
-        for name in names
-    }
-    if rng.random() < 0.5:
+    lists, directors = star_lists(rng)
+    names = tuple(lists)
+    if rng.random() < 0.4:
         extra = (
             (_all_servers_down, _server("kill server", 0.5, 20.0))
             if topology is Topology.NATS
             else ()
         )
-        return replace(_incidents(rng, lists, extra), topology=topology, directors=directors)
+        return replace(_bursts(rng, lists, extra), topology=topology, directors=directors)
     gentle = rng.random() < 0.3
     limits = PeerLimits(auto_fence=rng.random() < 0.35)
     heal_s = rng.uniform(35.0, 70.0)

@@ -21,20 +21,17 @@ from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.sim.faults import FIRST_FAULT_S, Fault, Plan
 from tests.support.sim.scheduler import Scheduler
 
-#: Regression tests replay lower seeds, so those must not change.
-FIRST_FLOOD_SEED: Final = 2000
-#: The share of those seeds that have a flood, if their plan has members and is not gentle.
+#: The share of the storms that have a flood, if they have members and are not gentle.
 FLOOD_SHARE: Final = 0.3
 FLOOD_S: Final = (1.0, 35.0)
 #: How long a flood takes to exceed the limit, and how much of a backlog is then discarded.
 DETECTION_S: Final = (0.01, 0.5)
 
 
-def with_flood(plan: Plan, seed: int) -> Plan:
-    """Return the plan of a seed, in some cases with a flood added."""
-    rng = Random(f"flood of {seed}")
+def with_flood(plan: Plan, rng: Random) -> Plan:
+    """Return a storm, in some cases with a flood added."""
     members = [name for name in plan.lists if plan.directors and name not in plan.directors]
-    if seed < FIRST_FLOOD_SEED or plan.gentle or not members or rng.random() >= FLOOD_SHARE:
+    if plan.gentle or not members or rng.random() >= FLOOD_SHARE:
         return plan
     at_s = rng.uniform(min(FIRST_FAULT_S, plan.heal_s / 2), plan.heal_s)
     flood = Fault(at_s, "flood", (rng.choice(members),), rng.uniform(*FLOOD_S))

@@ -17,7 +17,7 @@ from supvisors.domain.model import (
     ProcessStatus,
 )
 from tests.support.core.taps import Tap
-from tests.support.sim.workload import FIRST_FULL_SEED, Workload
+from tests.support.sim.workload import Workload
 
 #: For each application, formulas and their values as a function of the names of the true processes.
 _FORMULAS: Final[Mapping[str, Mapping[str, Callable[[set[str]], bool]]]] = {
@@ -33,11 +33,8 @@ _FORMULAS: Final[Mapping[str, Mapping[str, Callable[[set[str]], bool]]]] = {
 }
 
 
-def with_formulas(workload: Workload, seed: int) -> Workload:
+def with_formulas(workload: Workload, rng: Random) -> Workload:
     """Return a workload in which some applications have a formula."""
-    if seed < FIRST_FULL_SEED:
-        return workload
-    rng = Random(f"formulas of {seed}")
     rules = dict(workload.application_rules)
     for name, formulas in _FORMULAS.items():
         rules[name] = replace(rules[name], operational_status=rng.choice(["", *formulas]))

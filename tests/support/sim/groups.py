@@ -13,7 +13,7 @@ from typing import Final
 from supvisors.domain.model import Timing
 from supvisors.domain.runs import ProgramKind
 from supvisors.rules import parse_rules
-from tests.support.sim.workload import FIRST_GROUP_SEED, Program, Workload
+from tests.support.sim.workload import Program, Workload
 
 GROUP: Final = "blog"
 _SERVER: Final = Program(autostart=1.0, autorestart="unexpected")
@@ -26,14 +26,11 @@ _READINESS: Final = '<readiness tcp="127.0.0.1:80" within="10"/>'
 _LIVENESS: Final = '<liveness tcp="127.0.0.1:80"/>'
 
 
-def with_group(workload: Workload, hosts: tuple[str, ...], seed: int) -> Workload:
+def with_group(workload: Workload, hosts: tuple[str, ...], rng: Random) -> Workload:
     """Return a workload with the application `blog`.
 
     In half of the seeds it is the only one, so that all commands and crashes concern it.
     """
-    if seed < FIRST_GROUP_SEED:
-        return workload
-    rng = Random(f"group of {seed}")
     programs = _programs(rng, hosts)
     parsed, _ = parse_rules(_rules_file(rng).encode(), "rules.xml", None)
     rules = {f"{GROUP}:{name}": parsed.process(GROUP, name) for name in programs}

@@ -22,7 +22,7 @@ from supvisors.domain.runs import CheckOutcome, Run
 from tests.support.checker.history import NEVER
 from tests.support.sim.host import Agent, Host
 from tests.support.sim.scheduler import Scheduler
-from tests.support.sim.workload import FIRST_FULL_SEED, Key, Workload
+from tests.support.sim.workload import Key, Workload
 
 CHECK_PERIOD_S: Final = 0.5
 READINESS: Final = Check(CheckKind.TCP, "127.0.0.1:80", within_s=10)
@@ -44,10 +44,9 @@ _ENTRIES: Final = {
 }
 
 
-def with_health(workload: Workload, seed: int) -> Workload:
+def with_health(workload: Workload, rng: Random) -> Workload:
     """Return a workload in which some programs have checks, and some require others."""
-    rng = Random(f"health of {seed}")
-    if seed < FIRST_FULL_SEED or rng.random() < 0.3:
+    if rng.random() < 0.3:
         return workload
     rules = dict(workload.process_rules)
     programs = dict(workload.programs)

@@ -9,7 +9,7 @@ from typing import Final
 
 from supvisors.domain.model import MOVE_AFTER_S, ProcessRule
 from tests.support.checker.history import application_of
-from tests.support.sim.workload import FIRST_MOVE_AFTER_SEED, Workload
+from tests.support.sim.workload import Workload
 
 #: None stands for `never`. The short waits end during the faults of a seed.
 _WAITS_S: Final = (0, 15, 15, 60, 60, MOVE_AFTER_S, MOVE_AFTER_S, None)
@@ -17,12 +17,11 @@ _WAITS_S: Final = (0, 15, 15, 60, 60, MOVE_AFTER_S, MOVE_AFTER_S, None)
 _CLASSIC_SHARE: Final = 0.5
 
 
-def with_move_after(workload: Workload, seed: int) -> Workload:
-    """Return a workload in which each application has a wait. In the lower seeds, all are 0."""
-    rng = Random(f"move_after of {seed}")
+def with_move_after(workload: Workload, rng: Random) -> Workload:
+    """Return a workload in which each application has a wait."""
     waits_s: dict[str, int | None] = dict.fromkeys(workload.application_rules, 0)
     for name, rule in workload.application_rules.items():
-        if seed >= FIRST_MOVE_AFTER_SEED and (rule.failover or rng.random() < _CLASSIC_SHARE):
+        if rule.failover or rng.random() < _CLASSIC_SHARE:
             waits_s[name] = rng.choice(_WAITS_S)
 
     def with_waits(rules: Mapping[str, ProcessRule]) -> dict[str, ProcessRule]:

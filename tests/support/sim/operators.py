@@ -23,14 +23,7 @@ from tests.support.sim.host import Agent, Host
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.releases import with_options
 from tests.support.sim.scheduler import Scheduler
-from tests.support.sim.workload import (
-    BASIC_STRATEGIES,
-    CONCILIATION_STRATEGIES,
-    FIRST_FAILOVER_SEED,
-    FIRST_FULL_SEED,
-    SCALED,
-    Workload,
-)
+from tests.support.sim.workload import BASIC_STRATEGIES, SCALED, Workload
 
 _WEIGHTS: Final = {
     Action.START: 16,
@@ -105,7 +98,6 @@ class Operators:
         self,
         *,
         rng: Random,
-        seed: int,
         scheduler: Scheduler,
         hosts: Mapping[str, Host],
         workload: Workload,
@@ -114,8 +106,6 @@ class Operators:
         may_end_cluster: bool,
     ) -> None:
         self._rng = rng
-        self._all_rng = Random(f"commands for all of {seed}") if seed >= FIRST_FULL_SEED else None
-        self._scale_rng = Random(f"scaling of {seed}") if seed >= FIRST_FAILOVER_SEED else None
         self._scheduler = scheduler
         self._hosts = hosts
         self._workload = workload
@@ -131,11 +121,11 @@ class Operators:
             running: programs that the command is likely to stop or restart.
         """
         host = host or self._rng.choice(list(self._hosts))
-        if self._scale_rng is not None and self._scale_rng.random() < SCALE:
-            self._scale(host, self._scale_rng)
-        if self._all_rng is not None and self._all_rng.random() < FOR_ALL:
-            action = self._all_rng.choice([Action.START_APPLICATION, Action.STOP_APPLICATION])
-            self.issue(host, action, ALL, waits=self._all_rng.random() < 0.6)
+        if self._rng.random() < SCALE:
+            self._scale(host)
+        if self._rng.random() < FOR_ALL:
+            action = self._rng.choice([Action.START_APPLICATION, Action.STOP_APPLICATION])
+            self.issue(host, action, ALL, waits=self._rng.random() < 0.6)
             return
         if self._rng.random() < RELOAD:
             self.apply_rules(host)
@@ -153,7 +143,7 @@ class Operators:
             target=target,
             waits=self._rng.random() < 0.6,
             at_a_time=self._rng.choice([1, 1, 2]),
-            strategy=self._rng.choice(CONCILIATION_STRATEGIES),
+            strategy=self._rng.choice(list(ConciliationStrategy)),
         )
         issue(host)
         if action in (Action.START, Action.RESTART) and self._rng.random() < TWICE:
@@ -197,7 +187,8 @@ class Operators:
         )
         self._send(host, command, *self._method(command, target))
 
-    def _scale(self, host: str, rng: Random) -> None:
+    def _scale(self, host: str) -> None:
+        rng = self._rng
         rules = self._workload.process_rules
         program = rng.choice([program for name, program in SCALED.items() if name in rules])
         names = sorted(name for name in SCALED if SCALED[name] == program)

@@ -6,25 +6,20 @@ no second copy of it. The office is spread over the hosts without self-fencing.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core import Core
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import Topology
 from supvisors.rules import parse_rules
 from tests.support.checker.history import NEVER, Fault, FaultKind, Pause
-from tests.support.sim.faults import Plan, in_mesh, in_nats_mode, in_star
 from tests.support.sim.health import LIVENESS
-from tests.support.sim.move_after import with_move_after
-from tests.support.sim.star_world import StarWorld
-from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program, Workload
 from tests.support.sim.world import World
 
-_PLANS: Final = {Topology.MESH: in_mesh, Topology.STAR: in_star, Topology.NATS: in_nats_mode}
 _RULES: Final = b"""<root>
   <application name="shop">
     <failover>together</failover>
@@ -40,31 +35,25 @@ _PROGRAMS: Final = ("shop:db", "shop:web", "office:desk", "office:mail", "office
 RETRY_S: Final = 3.0
 
 
-def paused_world(
-    topology: Topology,
-    seed: int,
-    trace: Trace | None = None,
-    only: Collection[int] | None = None,
-    make_core: type[Core] = Core,
-) -> World:
-    """Return the simulation of a seed, ready to run. The arguments are those of `World`."""
-
-    def make_plan(rng: Random) -> Plan:
-        # Self-fencing needs a majority, which two hosts do not require of a master.
-        while len((plan := _PLANS[topology](rng)).lists) == 2:
-            pass
-        return plan
-
-    rng = Random(f"pauses of {seed}")
-    kind = World if topology is Topology.MESH else StarWorld
-    workload = with_move_after(_workload(rng, topology), seed)
-    world = kind(seed, trace, only, make_core, make_plan, workload=workload)
+def plan_pauses(world: World, rng: Random) -> None:
+    """Give each application of a simulation an operator who pauses and resumes it."""
     for application in world.workload.application_rules:
         _Operator(world, rng, application).plan_pause()
-    return world
 
 
-def _workload(rng: Random, topology: Topology) -> Workload:
+def pause_once(world: World, application: str, *, at_s: float, for_s: float) -> None:
+    """Schedule one pause of an application. It must end after the faults, or another follows."""
+    operator = _Operator(world, Random(0), application)
+    world.scheduler.schedule(at_s, partial(operator.pause, for_s))
+
+
+def has_pauses(world: World) -> bool:
+    """Return whether a random simulation has the workload of this module."""
+    return tuple(world.workload.process_rules) == _PROGRAMS
+
+
+def paused_workload(rng: Random, topology: Topology) -> Workload:
+    """Return the shop and the office."""
     parsed, _ = parse_rules(_RULES, "rules.xml", None)
     self_fence_s = 17 if topology is Topology.NATS else 10
 
@@ -104,7 +93,7 @@ class _Operator:
         self._scheduler = world.scheduler
 
     def plan_pause(self) -> None:
-        self._scheduler.schedule(self._delay_s(), self._pause)
+        self._scheduler.schedule(self._delay_s(), self.pause)
 
     def _delay_s(self) -> float:
         """Return the time until the next command. Half of them come just before a fault."""
@@ -115,7 +104,8 @@ class _Operator:
             return self._rng.choice(coming_s[:3]) - 2.0 * self._rng.random() ** 4
         return min(self._rng.uniform(3.0, 40.0), max(0.0, plan.heal_s - now_s) + 1.0)
 
-    def _pause(self) -> None:
+    def pause(self, for_s: float | None = None) -> None:
+        """Pause the application, by default for a random time."""
         if self._world.is_healed:
             return
 
@@ -129,7 +119,7 @@ class _Operator:
             pause.confirmed_s = self._scheduler.now_s
 
         self._call(pause.host, "pause", "", confirm)
-        self._scheduler.schedule(self._delay_s(), lambda: self._resume(pause))
+        self._scheduler.schedule(for_s or self._delay_s(), lambda: self._resume(pause))
 
     def _resume(self, pause: Pause) -> None:
         if pause.period.end_s < NEVER:

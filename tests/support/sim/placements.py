@@ -10,7 +10,7 @@ from typing import Final
 from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Host
-from tests.support.sim.workload import FIRST_FAILOVER_SEED, FIRST_FULL_SEED, Workload
+from tests.support.sim.workload import Workload
 
 _STRATEGIES: Final = (
     StartingStrategy.LOCAL,
@@ -19,10 +19,9 @@ _STRATEGIES: Final = (
 )
 
 
-def with_placements(workload: Workload, plan: Plan, seed: int) -> Workload:
+def with_placements(workload: Workload, plan: Plan, rng: Random) -> Workload:
     """Return a workload with more kinds of placement and failure rules."""
-    rng = Random(f"placements of {seed}")
-    if seed < FIRST_FULL_SEED or rng.random() < 0.4:
+    if rng.random() < 0.4:
         return workload
     hosts = tuple(plan.lists)
     rules = dict(workload.process_rules)
@@ -53,11 +52,8 @@ def with_placements(workload: Workload, plan: Plan, seed: int) -> Workload:
     )
 
 
-def with_apart(workload: Workload, seed: int) -> Workload:
+def with_apart(workload: Workload, rng: Random) -> Workload:
     """Return a workload in which some programs must not share a node."""
-    if seed < FIRST_FAILOVER_SEED:
-        return workload
-    rng = Random(f"apart of {seed}")
     rules = dict(workload.process_rules)
     edited = dict(workload.edited_rules)
     for group, application in workload.application_rules.items():

@@ -10,18 +10,16 @@ from typing import Final
 from supvisors.domain.model import ProcessRule
 from tests.support.checker.failures import RESTARTING
 from tests.support.checker.history import NEVER, Breakdown
-from tests.support.sim.faults import Fault, FinalEvent, Plan
-from tests.support.sim.workload import BASIC_FAILURE_STRATEGIES, FIRST_RECOVERY_SEED, Workload
+from tests.support.sim.faults import Fault, Plan
+from tests.support.sim.health import READINESS
+from tests.support.sim.workload import BASIC_FAILURE_STRATEGIES, Workload
 
 #: How long a program works nowhere. The longest outage outlasts the first 20 attempts.
 _OUTAGES_S: Final = (70.0, 70.0, 120.0, 120.0, 120.0, 200.0, 200.0, 600.0)
 
 
-def with_recovery(workload: Workload, seed: int) -> Workload:
+def with_recovery(workload: Workload, rng: Random) -> Workload:
     """Return a workload with restart limits, a second rules file, and exits during shutdowns."""
-    if seed < FIRST_RECOVERY_SEED:
-        return workload
-    rng = Random(f"recovery of {seed}")
     rules = {
         name: replace(rule, restart_limit=rng.choice([0, 1, 3]))
         if rule.is_service and rng.random() < 0.1
@@ -44,11 +42,8 @@ def with_recovery(workload: Workload, seed: int) -> Workload:
     )
 
 
-def with_lasting_faults(plan: Plan, workload: Workload, seed: int) -> Plan:
-    """Return a plan in which hosts may stay off or sick, and programs may work nowhere."""
-    if seed < FIRST_RECOVERY_SEED or not workload.has_rules:
-        return plan
-    rng = Random(f"lasting faults of {seed}")
+def with_breakdowns(plan: Plan, workload: Workload, rng: Random) -> Plan:
+    """Return a storm in which hosts may be sick, and a program may work nowhere for a while."""
     hosts = tuple(plan.lists)
     faults = list(plan.faults)
     for _ in range(rng.choice([0, 0, 1, 2])):
@@ -58,16 +53,7 @@ def with_lasting_faults(plan: Plan, workload: Workload, seed: int) -> Plan:
         faults.append(breakdown(rng, workload, (), sick, at_s, NEVER))
     if rng.random() < 0.1:
         faults.append(outage(rng, workload, (), hosts, rng.uniform(0.0, plan.heal_s)))
-    events: list[FinalEvent] = [plan.final_event, plan.final_event, "sick host", "outage"]
-    if len(hosts) > 1 and not plan.gentle and not plan.absent:
-        events += ["host loss", "shutdown", "shutdown"]
-    return replace(
-        plan,
-        faults=tuple(sorted(faults, key=lambda fault: fault.at_s)),
-        final_event=rng.choice(events),
-        is_absence_orderly=rng.random() < 0.5,
-        has_late_return=not plan.fences and rng.random() < 0.3,
-    )
+    return replace(plan, faults=tuple(sorted(faults, key=lambda fault: fault.at_s)))
 
 
 def breakdown(
@@ -108,6 +94,25 @@ def permanent_breakdowns(workload: Workload, hosts: tuple[str, ...]) -> Iterator
             or (rule.liveness and program.hangs_after_s is not None)
         ):
             yield Breakdown(":".join(key), hosts, 0.0)
+
+
+def with_working_programs(workload: Workload) -> Workload:
+    """Return a workload whose managed programs fail only if a fault is injected."""
+    programs = dict(workload.programs)
+    for key, program in workload.programs.items():
+        if ":".join(key) not in workload.process_rules:
+            continue
+        ready_after_s = program.ready_after_s
+        is_late = ready_after_s is None or ready_after_s[1] > READINESS.within_s
+        programs[key] = replace(
+            program,
+            start_failures=0.0,
+            exits=program.exits and program.success > 0.0,
+            success=1.0,
+            ready_after_s=(2.0, 9.0) if is_late else ready_after_s,
+            hangs_after_s=None,
+        )
+    return replace(workload, programs=programs)
 
 
 def _is_basic(rule: ProcessRule) -> bool:

@@ -71,7 +71,7 @@ class ReplacementWorld(StarWorld):
         starts_s = dict.fromkeys(names, 0.5) | {"alpha": 0.0}
         plan = Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(), (), 0.0)
         plan = replace(plan, topology=topology, directors=directors)
-        super().__init__(1, make_core=make_core, plans=lambda _rng: plan, workload=_SITE)
+        super().__init__(plan, _SITE, make_core=make_core)
         self._replaced = replaced
         self._step = step
         self.steps = 0

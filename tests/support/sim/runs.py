@@ -14,33 +14,17 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import Core
-from supvisors.domain.model import Topology
 from tests.support.checker.history import NEVER, History
 from tests.support.checker.report import Exemption, Property
-from tests.support.sim.faults import in_nats_mode, in_star, storm
+from tests.support.sim.generator import random_world
 from tests.support.sim.invariant import InvariantError
-from tests.support.sim.pauses import paused_world
-from tests.support.sim.star_world import StarWorld
 from tests.support.sim.trace import Trace
-from tests.support.sim.workload import PLAIN
 from tests.support.sim.world import World
 
-#: The topologies, and a mesh without rules that only tests membership and events.
-WORLDS: Final[dict[str, Callable[..., World]]] = {
-    "mesh": World,
-    "star": partial(StarWorld, plans=in_star),
-    "nats": partial(StarWorld, plans=in_nats_mode),
-    "unmanaged": partial(World, plans=storm, workload=PLAIN),
-}
-#: The topologies with self-fencing and pauses. They run only on request.
-PAUSED_WORLDS: Final[dict[str, Callable[..., World]]] = {
-    f"paused-{each.name.lower()}": partial(paused_world, each) for each in Topology
-}
-ALL_WORLDS: Final = WORLDS | PAUSED_WORLDS
 #: Stands in the place of a property for the checks of membership, epochs and events.
 INVARIANT: Final = "invariant"
-#: One seed in this many is run twice, and both runs must produce the same trace.
-REPEAT_EVERY: Final = 50
+#: One seed in this many, of either kind, is run twice. Both runs must produce the same trace.
+REPEAT_EVERY: Final = 49
 
 
 @dataclass
@@ -85,11 +69,13 @@ def run_world(world: World) -> Outcome:
 
 
 def run_seed(world: str, seed: int, make_core: type[Core] = Core) -> Outcome:
-    """Run one seed of one of `ALL_WORLDS`."""
-    if seed % REPEAT_EVERY:
-        return run_world(ALL_WORLDS[world](seed, make_core=make_core))
+    """Run one seed of a world."""
+    if (seed + 1) % REPEAT_EVERY:
+        return run_world(random_world(world, seed, make_core=make_core))
     traces = Trace(), Trace()
-    outcome, _ = (run_world(ALL_WORLDS[world](seed, each, make_core=make_core)) for each in traces)
+    outcome, _ = (
+        run_world(random_world(world, seed, make_core=make_core, trace=each)) for each in traces
+    )
     if traces[0].lines != traces[1].lines:
         outcome.failures[f"{INVARIANT}/deterministic"] = "two runs of the seed differ"
     return outcome
@@ -107,9 +93,12 @@ def _collect_garbage_rarely() -> None:
     gc.set_threshold(50_000)
 
 
-def replay_command(world: str, seed: int) -> str:
-    """Return the command that runs one seed again and prints its history."""
-    return f'make sim SEED={seed} ARGS="--world {world}"'
+def failure_reports(outcomes: dict[str, dict[int, Outcome]]) -> Iterator[str]:
+    """Yield for each failed seed the command that replays it, and its violations."""
+    for world, results in outcomes.items():
+        for seed, outcome in results.items():
+            if outcome.failures:
+                yield f'failure in make sim SEED={seed} ARGS="--world {world}"\n{outcome}'
 
 
 def summary(outcomes: dict[str, dict[int, Outcome]]) -> Iterator[str]:

@@ -20,12 +20,14 @@ from supvisors.domain.model import (
     ProcessRule,
     RunningFailureStrategy,
     StartingStrategy,
+    Topology,
 )
 from supvisors.domain.runs import ProgramKind
 from tests.support.checker.history import NEVER, Action, application_of
 from tests.support.sim.faults import NAMES, Fault, Plan
 from tests.support.sim.health import LIVENESS
 from tests.support.sim.operators import ALL
+from tests.support.sim.star_world import StarWorld
 from tests.support.sim.workload import Key, Program, Workload
 from tests.support.sim.world import World
 
@@ -35,14 +37,17 @@ class Scenario:
     """A cluster, and what happens to it.
 
     Attributes:
-        programs: how the programs behave that are not plain services.
+        programs: how the programs behave that are not plain services. One without a rule is
+            unmanaged.
         manual: the applications with start sequence 0.
         sequences: the start sequences of the other applications, where they are not 1.
         colocated: the applications that must stay on one host.
         strategies: the starting strategies of the applications that have their own.
-        commands: each with its time, its host and its target. They all wait for their result.
+        commands: each with its time, its host and its target.
+        waits: the commands wait for their results.
+        topology: in a star and with NATS, the first three hosts are the directors.
         absent: a host that stays down once the faults have ended.
-        is_absence_orderly, edited_rules, released: as in `Plan` and in `Workload`.
+        is_absence_orderly, is_storm, edited_rules, released: as in `Plan` and in `Workload`.
         lasts_s: the faults end no earlier, because the test injects further ones.
     """
 
@@ -54,10 +59,13 @@ class Scenario:
     colocated: tuple[str, ...] = ()
     strategies: Mapping[str, StartingStrategy] = field(default_factory=dict)
     commands: tuple[tuple[float, str, Action, str], ...] = ()
+    waits: bool = True
     hosts: int = 3
+    topology: Topology = Topology.MESH
     limits: PeerLimits = field(default_factory=PeerLimits)
     absent: str = ""
     is_absence_orderly: bool = False
+    is_storm: bool = False
     edited_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
     released: tuple[Key, ...] = ()
     lasts_s: float = 0.0
@@ -70,21 +78,27 @@ class Scenario:
         lists = dict.fromkeys(names, names)
         starts_s = dict.fromkeys(names, 0.0)
         plan = Plan(False, lists, starts_s, self.limits, self.faults, heal_s, self.absent)
-        plan = replace(plan, is_absence_orderly=self.is_absence_orderly)
+        plan = replace(plan, is_absence_orderly=self.is_absence_orderly, is_storm=self.is_storm)
+        if self.topology is not Topology.MESH:
+            plan = replace(plan, topology=self.topology, directors=names[:3])
+
         applications = dict.fromkeys(map(application_of, self.rules))
         workload = Workload(
             programs={
                 (application_of(name), name.partition(":")[2]): self.programs.get(name, Program())
-                for name in self.rules
+                for name in {**self.rules, **self.programs}
             },
             process_rules=self.rules,
             edited_rules=self.edited_rules,
             released=self.released,
             application_rules={name: self._application_rule(name) for name in applications},
         )
-        world = World(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)
+
+        kind = StarWorld if plan.directors else World
+        world = kind(plan, workload, make_core=make_core)
         for at_s, host, action, target in self.commands:
-            world.scheduler.schedule(at_s, partial(world.operators.issue, host, action, target))
+            issue = partial(world.operators.issue, host, action, target, waits=self.waits)
+            world.scheduler.schedule(at_s, issue)
         return world
 
     def _application_rule(self, name: str) -> ApplicationRule:

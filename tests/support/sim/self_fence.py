@@ -53,9 +53,9 @@ def cluster(
         application_rules={"shop": ApplicationRule(1)},
     )
     if topology is MESH:
-        return World(seed, plans=lambda _rng: plan, workload=workload)
+        return World(plan, workload, seed=seed)
     plan = replace(plan, topology=topology, directors=directors)
-    return StarWorld(seed, plans=lambda _rng: plan, workload=workload)
+    return StarWorld(plan, workload, seed=seed)
 
 
 def endings(world: World) -> list[tuple[str, Ending | None]]:

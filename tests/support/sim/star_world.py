@@ -25,7 +25,7 @@ MASTER_S: Final = 22.0
 
 
 class StarWorld(World):
-    """One run of a seed whose plan has directors.
+    """A simulation whose plan has directors.
 
     Attributes:
         nats: the NATS servers, which are unused in a star.

@@ -42,7 +42,7 @@ class TableWorld(ScriptedWorld, StarWorld):
         plan = Plan(False, dict.fromkeys(names, names), {}, PeerLimits(), (), 1e6)
         if stream is not None:
             plan = replace(plan, topology=Topology.NATS, directors=names)
-        super().__init__(1, plans=lambda _: plan, workload=replace(workload, quorum=quorum))
+        super().__init__(plan, replace(workload, quorum=quorum))
         self.nats.table = stream or self.nats.table
         self.outputs: list[Output] = []
         self.start(*names)

@@ -26,19 +26,6 @@ from tests.support.core.fixed_rules import FixedRules
 Key = tuple[str, str]
 Autorestart = Literal["never", "unexpected", "always", "random"]
 
-#: The first seed that generates every kind of placement, check and command. Lower seeds keep
-#: their simpler scenarios, because the tests of mutants replay them.
-FIRST_FULL_SEED: Final = 3000
-#: The first seed that also generates lasting faults, restart limits and changes of the rules.
-FIRST_RECOVERY_SEED: Final = 5000
-#: The first seed that also generates `failover`, `apart` and `scale`.
-FIRST_FAILOVER_SEED: Final = 10000
-#: The first seed that also generates the realistic group of `groups.py`.
-FIRST_GROUP_SEED: Final = 20000
-#: The first seed that may deploy releases; see `deployments.py`.
-FIRST_DEPLOYMENT_SEED: Final = 33000
-#: The first seed with a `move_after` other than 0; see `move_after.py`.
-FIRST_MOVE_AFTER_SEED: Final = 920_000
 #: The digest of the rules file that contains `Workload.edited_rules`.
 EDITED: Final = "edited"
 #: The programs that operators scale, by the namespec of each process.
@@ -50,11 +37,10 @@ SCALED: Final = {
     "blog:worker_0": "worker",
     "blog:worker_1": "worker",
 }
-#: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
+#: CONFIG, LESS_LOADED and MOST_LOADED. `placements.py` adds those that need nodes or an operator.
 BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
+#: The running failure strategies that do not end the cluster.
 BASIC_FAILURE_STRATEGIES: Final = tuple(RunningFailureStrategy)[:4]
-#: USER comes last, because another order would change the scenario of every seed.
-CONCILIATION_STRATEGIES = sorted(ConciliationStrategy, key=lambda each: each == "USER")
 
 
 @dataclass(frozen=True)
@@ -222,7 +208,7 @@ def random_workload(rng: Random, hosts: tuple[str, ...], *, is_busy: bool) -> Wo
         )
 
     noise = 1.0 if is_busy else 0.0
-    conciliation = rng.choice([*CONCILIATION_STRATEGIES, ConciliationStrategy.USER])
+    conciliation = rng.choice([*ConciliationStrategy, ConciliationStrategy.USER])
     return Workload(
         programs=_random_programs(rng, is_busy=is_busy),
         process_rules={

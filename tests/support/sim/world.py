@@ -1,4 +1,4 @@
-"""Runs a whole cluster in memory, with real cores and the faults of one seed.
+"""Runs a whole cluster in memory, with real cores and planned faults.
 
 Two things check a run. `Watch` checks membership, epochs and events after every step of every
 agent. The checker in `tests/support/checker/` checks all starts and stops from the recorded
@@ -25,41 +25,33 @@ from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.checker import history as recorded
 from tests.support.checker.check import check
 from tests.support.checker.report import Report
-from tests.support.sim.addresses import with_addresses
-from tests.support.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
-from tests.support.sim.deployments import Deployer, with_releases, with_short_outages
+from tests.support.sim.clones import CloneNetwork, Clones
+from tests.support.sim.deployments import Deployer
 from tests.support.sim.director_changes import DirectorChanges
 from tests.support.sim.durability import Durability
 from tests.support.sim.equivalence import check_equivalence, is_reconciled
 from tests.support.sim.expected_state import conflicts, differences, unexplained, unfinished
-from tests.support.sim.failover import with_failover
 from tests.support.sim.failure_detection import ISOLATED_STATES
-from tests.support.sim.fast_ticks import with_fast_ticks
-from tests.support.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
-from tests.support.sim.floods import with_flood
-from tests.support.sim.formulas import with_formulas
-from tests.support.sim.groups import with_group
-from tests.support.sim.health import CHECK_PERIOD_S, Checks, with_health
+from tests.support.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan
+from tests.support.sim.health import CHECK_PERIOD_S, Checks
 from tests.support.sim.host import Agent, Host, Setting
+from tests.support.sim.incidents import Incident, end_s
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
-from tests.support.sim.move_after import with_move_after
 from tests.support.sim.network_conditions import NetworkConditions
 from tests.support.sim.operators import Operators
-from tests.support.sim.placements import give_nodes, with_apart, with_placements
+from tests.support.sim.placements import give_nodes
 from tests.support.sim.published import PublishedCheck
 from tests.support.sim.recovery import (
     breakdown,
     outage,
     permanent_breakdowns,
-    with_lasting_faults,
-    with_recovery,
 )
 from tests.support.sim.scheduler import Action, Scheduler
 from tests.support.sim.supervisord import Supervisord
 from tests.support.sim.trace import Trace
 from tests.support.sim.watch import Watch
-from tests.support.sim.workload import EDITED, Key, Workload, random_workload
+from tests.support.sim.workload import EDITED, Key, Workload
 
 DEADLINES: Final = recorded.Deadlines(stop_s=20.0, settle_s=90.0)
 #: A run ends only when no managed program has started or ended for this long.
@@ -87,16 +79,14 @@ PROBE_S: Final = 2.0
 
 
 class World:
-    """One run of a seed.
+    """One simulation. `generator.py` creates the random ones.
 
     Args:
-        trace: receives every input and output; None for no trace.
-        only: the indexes of the planned faults that are injected; None for all.
+        seed: determines the delays of messages, and all else that the plan leaves to chance.
         make_core: the class of the cores, which mutation tests replace.
-        plans: generates the faults.
-        workload: the programs and rules; None for random ones.
-        has_machines: hosts report their machines, so that a test can start clones. From seed
-            `FIRST_CLONE_SEED` on they always do, and a clone may start at random.
+        trace: receives every input and output; None for no trace.
+        only: the indexes of the faults in `Plan.faults` that are injected; None for all.
+        has_machines: hosts report their machines, so that clones can be told from them.
 
     Attributes:
         history: the input of the checker.
@@ -112,37 +102,36 @@ class World:
 
     def __init__(
         self,
-        seed: int,
+        plan: Plan,
+        workload: Workload,
+        *,
+        seed: int = 1,
+        make_core: type[Core] = Core,
         trace: Trace | None = None,
         only: Collection[int] | None = None,
-        make_core: type[Core] = Core,
-        plans: Callable[[Random], Plan] = in_mesh,
-        workload: Workload | None = None,
-        *,
         has_machines: bool = False,
     ) -> None:
+        self.plan = plan
+        self.workload = workload
         self._rng = Random(seed)
-        self._generate(seed, plans, workload)
         self._only = only
         self._trace = trace
         self.scheduler = Scheduler()
         self.conditions = NetworkConditions(self._rng)
         self.hosts: dict[str, Host] = {}
-        self.history = recorded.History(self._configuration())
-        self.history.breakdowns += permanent_breakdowns(self.workload, tuple(self.plan.lists))
+        self.history = self._empty_history()
         self.reports: list[Report] = []
         self._fences: recorded.Fault | None = None
         self._declared: set[HostLost] = set()
         delays_s = self._make_network()
         self.operators = Operators(
             rng=self._rng,
-            seed=seed,
             scheduler=self.scheduler,
             hosts=self.hosts,
             workload=self.workload,
             history=self.history,
             network=delays_s,
-            may_end_cluster=not self.plan.gentle,
+            may_end_cluster=not (plan.gentle or plan.has_broken_programs),
         )
         self.watch = self._make_watch()
         self.published = PublishedCheck(self.scheduler, self.hosts, self.workload, self.history)
@@ -163,7 +152,7 @@ class World:
                     name, addresses, self.plan.limits, self.workload, make_core, core=self.plan.core
                 )
             )
-            if has_machines or seed >= FIRST_CLONE_SEED:
+            if has_machines:
                 setting = replace(setting, ip=f"10.0.0.{len(self.hosts) + 1}")
             self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self, self.history)
             self.hosts[name].secret = "secret"
@@ -171,31 +160,14 @@ class World:
         self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
         self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
         self._checks = Checks(seed, self.scheduler, self.hosts, self.workload)
-        self.deployer = self._make_deployer(seed, is_scripted=workload is not None)
+        self.deployer = Deployer(self.scheduler, self.hosts, self.operators, self.history)
 
-    def _generate(
-        self, seed: int, plans: Callable[[Random], Plan], workload: Workload | None
-    ) -> None:
-        """Set `plan` and `workload`, which depend on each other."""
-        self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
-        self.workload: Workload = workload or self._random_workload(seed)
-        if self.plan.may_be_silent:  # there is no master without enough agents
-            self.workload = replace(self.workload, quorum=None)
-        self.plan = with_lasting_faults(self.plan, self.workload, seed)
-        if self.workload.released:
-            self.plan = with_short_outages(self.plan)
-        else:
-            self.plan = with_fast_ticks(self.plan, seed)
-
-    def _random_workload(self, seed: int) -> Workload:
-        names = tuple(self.plan.lists)
-        # The text is part of the random seed: changing it changes every recorded run.
-        rng = Random(f"site of {seed}")
-        workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
-        workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
-        workload = with_failover(with_placements(workload, self.plan, seed), seed)
-        workload = with_apart(with_recovery(with_health(workload, seed), seed), seed)
-        return with_move_after(with_releases(with_group(workload, names, seed), seed), seed)
+    def _empty_history(self) -> recorded.History:
+        return recorded.History(
+            self._configuration(),
+            breakdowns=list(permanent_breakdowns(self.workload, tuple(self.plan.lists))),
+            storms=[recorded.Interval(0.0)] if self.plan.is_storm else [],
+        )
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
@@ -225,12 +197,6 @@ class World:
     def _make_network(self) -> DeliveryRule:
         """Return the function that delays or drops each message."""
         return self.conditions.delays_s
-
-    def _make_deployer(self, seed: int, *, is_scripted: bool) -> Deployer:
-        deployer = Deployer(self.scheduler, self.hosts, self.operators, self.history)
-        if self.workload.released and not is_scripted:
-            deployer.schedule(seed, self.plan, self.workload)
-        return deployer
 
     def _make_watch(self) -> Watch:
         return Watch(self.plan, self.scheduler, self.conditions, self.hosts)
@@ -266,11 +232,10 @@ class World:
         if self.workload.released:
             self._every(SAMPLE_S, self.deployer.sample)
         self._play()
-        self._heal()
-        self._check()
-        if conflicts(self.hosts, self.workload):
-            self.operators.issue(self._rng.choice(self._live_hosts()), recorded.Action.CONCILIATE)
-            self._check()
+        self._recover()
+        for incident in self.plan.later_incidents:
+            self._play_incident(incident)
+            self._recover()
         self._play_final_events()
         for host in self.hosts.values():
             if host.agent is not None and is_reconciled(host.agent):
@@ -279,6 +244,22 @@ class World:
             raise InvariantError("a warning names each program that is down", ", ".join(names))
         if self.published.error is not None:
             raise self.published.error
+
+    def _recover(self) -> None:
+        """End the faults, check the cluster, and resolve any conflict that awaits an operator."""
+        self._heal()
+        self._check()
+        if conflicts(self.hosts, self.workload):
+            self.operators.issue(self._rng.choice(self._live_hosts()), recorded.Action.CONCILIATE)
+            self._check()
+
+    def _play_incident(self, incident: Incident) -> None:
+        now_s = self.scheduler.now_s
+        self.plan = replace(self.plan, heal_s=now_s + end_s(incident))
+        for fault in incident:
+            due = replace(fault, at_s=now_s + fault.at_s)
+            self.scheduler.schedule(fault.at_s, partial(self.inject, due))
+        self.scheduler.run(self.plan.heal_s)
 
     def _play_final_events(self) -> None:
         """Disturb the settled cluster once or twice more, and check it each time."""
@@ -316,7 +297,9 @@ class World:
     def _schedule_boots(self) -> None:
         """Prepare the rosters, and schedule the first start of each supervisord."""
         give_nodes(self.hosts)
-        self.director_changes.schedule()
+        if any(fault.kind == "change role" for fault in self.plan.all_faults):
+            for host in self.hosts.values():
+                host.give_roster(tuple(self.hosts))
         for name, start_s in self.plan.starts_s.items():
             self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)
 
@@ -341,10 +324,7 @@ class World:
             case "shutdown":
                 self.abandon(host, is_orderly=True)
             case "sick host":
-                running = self._programs_on(host)
-                self.inject(
-                    breakdown(self._rng, self.workload, running, [host], now_s, recorded.NEVER)
-                )
+                self.inject(Fault(now_s, "sick host", (host,), recorded.NEVER))
             case "outage":
                 running = self._programs_on(host)
                 self.inject(outage(self._rng, self.workload, running, list(self.hosts), now_s))
@@ -359,7 +339,12 @@ class World:
                 continue
             self.deployer.record_hosts()
             report = check(self.history, self.scheduler.now_s)
-            if waited_s >= PATIENCE_S or not any(each.is_open for each in report.violations):
+
+            # A run that has failed anyway, and still does not settle, is not worth waiting for.
+            final = [each for each in report.violations if not each.is_open]
+            if final and waited_s >= DEADLINES.settle_s:
+                report.violations = final
+            if waited_s >= PATIENCE_S or report.violations == final:
                 self.reports.append(report)
                 return
             self.scheduler.run(self.scheduler.now_s + RECHECK_S)
@@ -406,7 +391,8 @@ class World:
                     )
                 case Publish(AddressStatus(state=state)) if state in ISOLATED_STATES:
                     self._note_fence()
-        self.published.after(agent, outputs)
+        if not self.plan.is_storm:
+            self.published.after(agent, outputs)
 
     def _lost_s(self, agent: Agent, lost: HostLost) -> float:
         """Return since when a master may have treated a host as dead that it now declares lost."""
@@ -475,9 +461,9 @@ class World:
             self._trace.happened(now_s, f"FAULT {fault}")
         if fault.kind in HIDES_ALL | HIDES_HOSTS:
             hosts = tuple(self.hosts) if fault.kind in HIDES_ALL else fault.who
-            end_s = min(now_s + fault.for_s + 2 * SPREAD_S, self.plan.heal_s)
+            until_s = min(now_s + fault.for_s + 2 * SPREAD_S, self.plan.heal_s)
             kind = recorded.FaultKind.UNREACHABLE
-            self.history.faults.append(recorded.Fault(kind, hosts, now_s, end_s))
+            self.history.faults.append(recorded.Fault(kind, hosts, now_s, until_s))
         getattr(self, f"_fault_{fault.kind.replace(' ', '_')}")(fault)
 
     def _later(self, fault: Fault, action: Callable[[Host], None]) -> None:
@@ -559,6 +545,16 @@ class World:
                 host.when_awake(lambda supervisord: supervisord.crash(key))
 
     _fault_crashes_soon = _fault_hangs = _fault_cannot_start
+
+    def _fault_sick_host(self, fault: Fault) -> None:
+        """Make a program unable to work on a host, preferably one that runs there."""
+        running = self._programs_on(fault.who[0])
+        self.inject(
+            breakdown(self._rng, self.workload, running, fault.who, fault.at_s, fault.for_s)
+        )
+
+    def _fault_change_role(self, _fault: Fault) -> None:
+        self.director_changes.issue_random()
 
     def _fault_crash(self, fault: Fault) -> None:
         self._on_program(fault, Supervisord.crash)

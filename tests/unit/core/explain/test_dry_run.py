@@ -29,6 +29,7 @@ from tests.support.core.dump import read_dump
 from tests.support.core.large import PROCESSES, CoreWithManyPeers
 from tests.support.core.managed import ManagedCluster
 from tests.support.sim.faults import storm
+from tests.support.sim.generator import workload_for
 from tests.support.sim.world import World
 from tests.support.tree import ROOT
 
@@ -193,7 +194,8 @@ def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None
                         outcomes.append(try_request(view, self.snapshot, request))
             return outputs
 
-    World(seed, make_core=Curious, plans=storm).run()
+    plan = replace(storm(chance), is_storm=True)
+    World(plan, workload_for(plan, chance), seed=seed, make_core=Curious).run()
     assert any(outcome.commands for outcome in outcomes)
 
 
