@@ -555,18 +555,14 @@ class Causes:
             yield Cause(Kind.STARTING_FAILURE, at_s)
 
     def _gives_way(self, slot: Slot, run: Run, other: Run) -> bool:
-        """Return whether, without a strategy, a replaced copy or a failed replacement may stop."""
+        """Return whether, without a strategy, a replaced copy or its replacement may stop."""
         cluster = self._cluster
         is_older = run.start_s < other.start_s
         replacement = other if is_older else run
         if cluster.configuration.conciliation is not None or replacement.origin is not Origin.AGENT:
             return False
-        return (
-            is_older
-            or slot.overdue_s(run) <= run.stopping_s
-            or bool(run.lapses)
-            or (cluster.is_colocated(slot) and not self._is_known_to_run(slot, run, run.stopping_s))
-            or any(each.has_failed for each in slot.duplicates(other))
+        return is_older or (
+            cluster.is_colocated(slot) and not self._is_known_to_run(slot, run, run.stopping_s)
         )
 
     def _may_fail_start(self, slot: Slot, stopped: Run) -> bool:

@@ -17,7 +17,6 @@ from tests.support.checker.history import (
     FaultKind,
     History,
     Load,
-    Origin,
     Run,
     application_of,
 )
@@ -192,7 +191,7 @@ def _was_failing(history: History, program: str, at_s: float) -> bool:
 
 
 def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
-    """Return whether the release, an operator or a failing program explains a failure."""
+    """Return whether the release, an operator or a breakdown explains a failure."""
     release = deployment.release
     if release.bad_program or deployment.is_cancelled:
         return True
@@ -202,15 +201,6 @@ def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
         return True
 
     group = application_of(release.programs[0])
-    runs = [
-        run
-        for run in history.runs
-        if application_of(run.program) == group
-        and run.start_s <= deployment.ended_s
-        and deployment.began_s <= run.end_s
-    ]
-    if any(run.origin is Origin.SUPERVISORCTL for run in runs):
-        return True
 
     # An optional program that has never worked is no reason, nor is the release that this replaces.
     breakdowns = [
@@ -226,16 +216,7 @@ def _has_reason_to_fail(history: History, deployment: Deployment) -> bool:
         is_hopeless = each.start_s == 0.0 and each.hosts == history.configuration.hosts
         if each.start_s not in defects_s and not (is_optional and is_hopeless):
             return True
-
-    # A program has crashed by chance. The reversal may come before its `autorestart`.
-    broken = {each.program for each in breakdowns}
-    return any(
-        run.has_failed
-        or run.lapses
-        or any(at_s > deployment.began_s for at_s in (*run.crashes_s, *run.respawns_s))
-        for run in runs
-        if run.program not in broken
-    )
+    return False
 
 
 # --- the hosts afterwards ----------------------------------------------------------------------

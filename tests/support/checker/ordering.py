@@ -119,10 +119,6 @@ def _had_to_precede(cluster: HistoryView, slot: Slot, first: Run, run: Run) -> b
     if is_optional_service and first.start_s < at_s and first.stopping_s <= at_s:
         return False
 
-    # Nor does anything wait for an optional program that was being retried when its host was lost.
-    if not rule.required and _was_lost_while_retried(slot, first):
-        return False
-
     return (
         first.start_s >= moments_s[0]
         and min(slot.ready_s(first), slot.overdue_s(first), first.end_s) > at_s
@@ -131,16 +127,6 @@ def _had_to_precede(cluster: HistoryView, slot: Slot, first: Run, run: Run) -> b
         and not slot.may_be_held(moments_s[0], at_s)
         and all(cluster.was_met(n, moments_s[0], at_s) for n in cluster.required_programs(slot))
     )
-
-
-def _was_lost_while_retried(slot: Slot, successor: Run) -> bool:
-    """Return whether a run follows a retry that ended with its host before it was ready."""
-    earlier = [run for run in slot.runs if run.start_s < successor.start_s]
-    if len(earlier) < 2:
-        return False
-
-    failed, retry = earlier[-2:]
-    return failed.has_failed and retry.ending in HOST_ENDINGS and slot.ready_s(retry) > retry.end_s
 
 
 def _application_start(causes: Causes, slot: Slot, run: Run) -> list[Cause]:
@@ -282,8 +268,7 @@ def _check_ordered_failover(
         if is_job and (first is None or first.start_s > at_s):
             if _could_run(cluster, other, lost.end_s, run):
                 detail = f"{run} replaced a lost application without running {other} first"
-                violation = Violation(Property.JOB_ONCE, "skipped-in-failover", at_s, detail)
-                report.add(violation, partition(cluster, at_s, run.host))
+                report.add(Violation(Property.JOB_ONCE, "skipped-in-failover", at_s, detail))
         elif why := _in_progress(cluster, other, [], at_s):
             _report_order(cluster, run, other, why, report)
         elif (is_job or is_moved) and first and _had_to_precede(cluster, other, first, run):

@@ -133,7 +133,7 @@ def _has_failed(cluster: HistoryView, slot: Slot, source: Command | Run | None) 
 
 
 def _check_shutdown(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
-    """Check that a crash in an undisturbed cluster has ended every supervisord."""
+    """Check that a crash has ended every supervisord."""
     at_s = run.end_s
     since_s = at_s - cluster.deadlines.stop_s
     commands = (c for c in slot.commands if c.action is not Action.END_CLUSTER)
@@ -142,7 +142,6 @@ def _check_shutdown(cluster: HistoryView, slot: Slot, run: Run, report: Report) 
         or run.host not in slot.hosts
         or slot.rule.wait_exit
         or slot.duplicates(run)
-        or not cluster.timeline.is_calm(at_s, at_s + cluster.deadlines.message_s)
         or slot.stopped.possibly_set(at_s)
         or slot.may_be_held(at_s)
         or any(since_s <= each.issued_s <= at_s + cluster.deadlines.message_s for each in commands)

@@ -29,7 +29,7 @@ class Property(StrEnum):
 
 
 class Exemption(StrEnum):
-    """The limits that no orchestrator can avoid. Nothing else excuses a violation."""
+    """The limits that no orchestrator can avoid."""
 
     #: An operator started another copy by hand.
     MANUAL_START = "manual-start"

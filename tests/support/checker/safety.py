@@ -86,8 +86,7 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
         attempts += 1
         if kind:
             detail = f"{run} is restart {attempts}, after a failure at {previous.end_s:.2f} s"
-            violation = Violation(Property.CAUSE, kind, run.start_s, detail)
-            report.add(violation, partition(cluster, run.start_s, run.host))
+            report.add(Violation(Property.CAUSE, kind, run.start_s, detail))
 
 
 def _pause_start_s(cluster: HistoryView, slot: Slot, previous: Run, run: Run) -> float:
