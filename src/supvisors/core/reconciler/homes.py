@@ -263,10 +263,22 @@ class Homes:
         """Return the layout in the best place that has room for all sequenced programs, or {}."""
         layouts = self._layouts(starts)
 
-        has_untried_place = not layouts.keys() <= set(self.failed_homes())
-        if not has_untried_place and (layout := self._layout_in_drained_origin(starts)):
+        may_return = not self._has_place_to_try(layouts)
+        if may_return and (layout := self._layout_in_drained_origin(starts)):
             return layout
         return layouts[self._best_place(max(starts.values()), layouts)] if layouts else {}
+
+    def _has_place_to_try(self, places: Collection[str]) -> bool:
+        """Return whether a drain must try one of these places, before the application returns."""
+        if not set(places) <= set(self.failed_homes()):
+            return True
+
+        # They have all failed before the drain, as during an outage of a database, and may work by
+        # now. Without an attempt, the application would only restart on the drained host.
+        home = self._record.home
+        if not places or not home or home in places:
+            return False
+        return any(self._cluster.host(name).drain is not None for name in self.hosts_at(home))
 
     def _layouts(self, starts: Starts) -> dict[str, Layout]:
         """Return the layout in each place that has room for all sequenced programs."""
