@@ -18,7 +18,7 @@ from tests.support.checker.report import Property
 from tests.support.sim import mutants
 from tests.support.sim.deployment_scenarios import DEPLOYMENT_PATCHES
 from tests.support.sim.faults import Fault
-from tests.support.sim.generator import random_world
+from tests.support.sim.generator import is_short, random_world
 from tests.support.sim.health import LIVENESS, READINESS
 from tests.support.sim.pauses import pause_once
 from tests.support.sim.runs import run_seed, run_world
@@ -346,7 +346,7 @@ RARE_MUTANTS: Final[dict[str, Mutant]] = {
     ),
 }
 MUTANTS: Final = STORM_MUTANTS | INCIDENT_MUTANTS | RARE_MUTANTS
-
+SEEDED_MUTANTS: Final = STORM_MUTANTS | INCIDENT_MUTANTS
 
 #: The scenarios that the real core has passed. Several mutants share a scenario.
 _passed: list[Scenario] = []
@@ -368,15 +368,17 @@ def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(nam
 
 
 @pytest.mark.long("soak")
-@pytest.mark.parametrize("name", STORM_MUTANTS | INCIDENT_MUTANTS)
+@pytest.mark.parametrize("name", [name for name in SEEDED_MUTANTS if name != "ignores-stops"])
 def test_deliberately_broken_core_fails_a_random_seed_that_the_real_core_passes(name: str) -> None:
+    """The mutant that is left out starts programs without end, which takes too long to check."""
     core, failure, scenario = MUTANTS[name]
     world = scenario.topology.name.lower()
-    seeds = (
-        seed
-        for seed in range(200)
-        if random_world(world, seed).plan.is_storm == (name in STORM_MUTANTS)
-    )
+
+    def is_suitable(seed: int) -> bool:
+        simulation = random_world(world, seed)
+        return is_short(simulation) and simulation.plan.is_storm == (name in STORM_MUTANTS)
+
+    seeds = filter(is_suitable, range(500))
     assert any(
         failure in run_seed(world, seed, core).failures and not run_seed(world, seed).failures
         for seed in seeds

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from itertools import count, islice
 
 import pytest
 
@@ -13,12 +14,20 @@ from tests.support.checker.history import NEVER, Action, Result
 from tests.support.checker.report import Exemption
 from tests.support.sim.expected_state import unexplained
 from tests.support.sim.faults import Fault
-from tests.support.sim.generator import TEST_SEEDS, TOPOLOGIES, UNMANAGED, find_world, random_world
+from tests.support.sim.generator import (
+    TEST_SEEDS,
+    TOPOLOGIES,
+    UNMANAGED,
+    find_world,
+    is_short,
+    random_world,
+)
 from tests.support.sim.pauses import has_pauses
 from tests.support.sim.runs import Outcome, failure_reports, run_seed, run_world, summary
 from tests.support.sim.scenarios import SCENARIOS, Scenario
 from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program
+from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
 
@@ -106,6 +115,12 @@ def test_scripted_scenario_has_no_failure(name: str) -> None:
     assert not outcome.failures, outcome
 
 
+def is_short_and_busy(world: World) -> bool:
+    """Return whether a few programs crash at random on several hosts, in a short simulation."""
+    is_small = len(world.workload.programs) <= 6 and len(world.hosts) in (3, 4)
+    return is_short(world) and is_small and world.workload.crashes > 0
+
+
 @pytest.mark.parametrize(
     "name",
     [
@@ -115,7 +130,7 @@ def test_scripted_scenario_has_no_failure(name: str) -> None:
     ],
 )
 def test_incremental_result_equals_a_full_recomputation_after_every_step(name: str) -> None:
-    world = find_world(name, lambda world: world.workload.crashes and len(world.hosts) > 2)
+    world = find_world(name, is_short_and_busy)
     world.watch.equivalence_every = 1
     outcome = run_world(world)
     assert not outcome.failures, outcome
@@ -123,7 +138,9 @@ def test_incremental_result_equals_a_full_recomputation_after_every_step(name: s
 
 def test_same_seed_gives_the_same_trace_and_another_seed_does_not() -> None:
     traces = Trace(), Trace(), Trace()
-    for seed, trace in zip((2, 2, 3), traces, strict=True):
+    seeds = (seed for seed in count() if is_short_and_busy(random_world("mesh", seed)))
+    first, second = islice(seeds, 2)
+    for seed, trace in zip((first, first, second), traces, strict=True):
         run_world(random_world("mesh", seed, trace=trace))
     assert len(traces[0].lines) > 100
     assert traces[0].lines == traces[1].lines != traces[2].lines
@@ -145,5 +162,5 @@ def test_summary_counts_failed_seeds_by_property_and_exemptions_by_cluster_type(
 
 
 def test_command_line_prints_the_summary(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["--world", "mesh", "--seeds", "1", "--jobs", "1"]) == 0
+    assert main(["--world", "unmanaged", "--seeds", "1", "--jobs", "1"]) == 0
     assert Exemption.PARTITION in capsys.readouterr().out

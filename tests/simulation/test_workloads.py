@@ -102,6 +102,7 @@ def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
     steps_s = {fault.value for fault in planned if fault.kind == "clock"}
     rules = [rule for world in worlds for rule in world.workload.process_rules.values()]
     assert all(world.workload.has_rules for world in worlds)
+    assert any(has_pauses(world) for world in worlds)
     assert any(len(world.hosts) == 1 for world in worlds)
     assert {"restart all agents", "reboot"} <= {fault.kind for fault in planned}
     assert {abs(step_s) for step_s in steps_s} == set(faults.CLOCK_STEPS_S)
@@ -119,13 +120,12 @@ def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
 
 
 @pytest.mark.parametrize("is_storm", [True, False])
-def test_both_kinds_of_seed_in_the_test_suite_wait_deploy_and_pause(is_storm: bool) -> None:
+def test_both_kinds_of_seed_in_the_test_suite_wait_and_deploy(is_storm: bool) -> None:
     worlds = [random_world(name, seed) for name in TOPOLOGIES for seed in TEST_SEEDS]
     worlds = [world for world in worlds if world.plan.is_storm == is_storm]
     waits = {r.move_after for world in worlds for r in world.workload.application_rules.values()}
     assert waits >= {0, MOVE_AFTER_S, None}
     assert any(world.workload.released for world in worlds)
-    assert any(has_pauses(world) for world in worlds)
 
 
 @pytest.mark.parametrize("name", TOPOLOGIES)

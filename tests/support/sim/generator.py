@@ -111,6 +111,14 @@ def find_world(name: str, is_suitable: Callable[[World], object]) -> World:
     return world
 
 
+def is_short(world: World) -> bool:
+    """Return whether a simulation has no fast ticks, and nothing that takes minutes."""
+    plan = world.plan
+    is_slow = any(program.stop_time_s[0] >= 60 for program in world.workload.programs.values())
+    has_long_end = plan.final_event in ("sick host", "outage")
+    return not (is_slow or has_long_end or plan.limits.tick_period_s < 1)
+
+
 def _scenario(rng: Random, topology: Topology, *, is_storm: bool) -> tuple[Theme, Plan, Workload]:
     (theme,) = rng.choices(list(_THEME_WEIGHTS), list(_THEME_WEIGHTS.values()))
     if is_storm:
