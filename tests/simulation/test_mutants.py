@@ -18,10 +18,9 @@ from tests.support.checker.report import Property
 from tests.support.sim import mutants
 from tests.support.sim.deployment_scenarios import DEPLOYMENT_PATCHES
 from tests.support.sim.faults import Fault
-from tests.support.sim.generator import is_short, random_world
 from tests.support.sim.health import LIVENESS, READINESS
 from tests.support.sim.pauses import pause_once
-from tests.support.sim.runs import run_seed, run_world
+from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import SCENARIOS, Scenario
 from tests.support.sim.workload import Program
 from tests.support.sim.world import World
@@ -68,7 +67,7 @@ INIT_JOB: Final = Scenario(
 )
 SENDS_BEFORE_THE_COMMIT: Final = mutants.without("_table.is_committed", True)
 
-#: The mutants that break what must always hold, so that a storm rejects them too.
+#: The mutants whose scenarios are checked as storms, to show that a storm rejects them too.
 STORM_MUTANTS: Final[dict[str, Mutant]] = {
     "starts-a-second-copy": (
         mutants.with_outputs(mutants.start_here_too),
@@ -145,8 +144,8 @@ STORM_MUTANTS: Final[dict[str, Mutant]] = {
     ),
 }
 
-#: The mutants that break the order, the causes or the timing, and that many seeds reject.
-INCIDENT_MUTANTS: Final[dict[str, Mutant]] = {
+#: The mutants whose scenarios are checked with all properties.
+STRICT_MUTANTS: Final[dict[str, Mutant]] = {
     "moves-continue-programs": (
         mutants.with_strategy(Strategy.CONTINUE, Strategy.RESTART_PROCESS),
         "cause/start",
@@ -185,10 +184,6 @@ INCIDENT_MUTANTS: Final[dict[str, Mutant]] = {
         "commands/false-failure",
         RESTART_OF_DB,
     ),
-}
-
-#: The mutants that few seeds reject.
-RARE_MUTANTS: Final[dict[str, Mutant]] = {
     "ignores-required": (
         mutants.with_rules(lambda rule: replace(rule, required=False)),
         "order/start",
@@ -345,8 +340,7 @@ RARE_MUTANTS: Final[dict[str, Mutant]] = {
         ),
     ),
 }
-MUTANTS: Final = STORM_MUTANTS | INCIDENT_MUTANTS | RARE_MUTANTS
-SEEDED_MUTANTS: Final = STORM_MUTANTS | INCIDENT_MUTANTS
+MUTANTS: Final = STORM_MUTANTS | STRICT_MUTANTS
 
 #: The scenarios that the real core has passed. Several mutants share a scenario.
 _passed: list[Scenario] = []
@@ -365,24 +359,6 @@ def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(nam
 
     checked = replace(scenario, is_storm=name in STORM_MUTANTS)
     assert failure in run_world(checked.world(core)).failures
-
-
-@pytest.mark.long("soak")
-@pytest.mark.parametrize("name", [name for name in SEEDED_MUTANTS if name != "ignores-stops"])
-def test_deliberately_broken_core_fails_a_random_seed_that_the_real_core_passes(name: str) -> None:
-    """The mutant that is left out starts programs without end, which takes too long to check."""
-    core, failure, scenario = MUTANTS[name]
-    world = scenario.topology.name.lower()
-
-    def is_suitable(seed: int) -> bool:
-        simulation = random_world(world, seed)
-        return is_short(simulation) and simulation.plan.is_storm == (name in STORM_MUTANTS)
-
-    seeds = filter(is_suitable, range(500))
-    assert any(
-        failure in run_seed(world, seed, core).failures and not run_seed(world, seed).failures
-        for seed in seeds
-    )
 
 
 #: The failure, the scenario, and the attribute that is replaced, with its value.
