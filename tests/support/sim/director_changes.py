@@ -19,6 +19,8 @@ from tests.support.sim.scheduler import Scheduler
 
 #: With fewer directors, the loss of one host would end the cluster.
 DIRECTORS_MIN: Final = 3
+#: Within this time after the command, an agent has restarted in its new role.
+_RESTART_S: Final = 3.0
 
 
 def with_role_changes(plan: Plan, rng: Random) -> Plan:
@@ -35,9 +37,18 @@ def with_role_changes(plan: Plan, rng: Random) -> Plan:
         if plan.faults and rng.random() < 0.5:
             fault = rng.choice(plan.faults)
             at_s = fault.at_s + rng.choice([-0.02, -0.3, -1.5, fault.for_s / 2])
-        if 0.0 < at_s < plan.heal_s:
+        if 0.0 < at_s < plan.heal_s and not _ends_gentleness(plan, at_s):
             changes.append(Fault(at_s, "change role"))
     return replace(plan, faults=(*plan.faults, *changes))
+
+
+def _ends_gentleness(plan: Plan, at_s: float) -> bool:
+    """Return whether a change of role could silence a host, which no gentle storm may do.
+
+    The agent exits to take up its new role, and a frozen supervisord cannot start it again.
+    """
+    freezes = (fault for fault in plan.faults if fault.kind == "freeze supervisord")
+    return plan.gentle and any(f.at_s - _RESTART_S < at_s < f.at_s + f.for_s for f in freezes)
 
 
 class DirectorChanges:
