@@ -103,7 +103,7 @@ def test_restore_after_a_power_cut_starts_each_program_on_its_last_host(tmp_path
         for table in tmp_path.glob("*/supervisord.state/table.bin"):
             table.write_bytes(b"rubbish")
         for host in hosts.by_name.values():
-            host.start()
+            host.launch()
         wait_warning(hosts, "table_incomplete")
         status = run("status", "-c", conf).stdout
         assert "too few hosts could read" in status.splitlines()[0]
@@ -112,7 +112,6 @@ def test_restore_after_a_power_cut_starts_each_program_on_its_last_host(tmp_path
         assert "supvisors cluster restore" in why
         assert "by itself" not in why
         assert running(hosts) == {}
-        print(status, why)
 
         succeed(hosts, "beta", "cluster", "restore", tmp_path / "backup.json", "--yes")
         wait_for(lambda: len(running(hosts)) == 4, hosts.logs, every_s=EVERY_S)
