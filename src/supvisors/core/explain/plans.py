@@ -25,10 +25,9 @@ from supvisors.core.view import PlanStatus, replica_name
 #: The history names at most this many processes of a plan.
 NAMES_MAX: Final = 5
 
-#: The master has no part in these.
-_LOCAL_CAUSES: Final = frozenset(
-    {CauseKind.NONE, CauseKind.MANUAL_START, CauseKind.MANUAL_STOP, CauseKind.AUTOSTART}
-)
+_LOCAL_STARTS: Final = frozenset({CauseKind.MANUAL_START, CauseKind.AUTOSTART})
+#: The master has no part in these, unless it repeats a start that has failed or was interrupted.
+_LOCAL_CAUSES: Final = _LOCAL_STARTS | {CauseKind.NONE, CauseKind.MANUAL_STOP}
 _RESTARTS: Final = (CauseKind.AUTORESTART, CauseKind.CRASH)
 
 
@@ -88,7 +87,10 @@ class Plans:
             _conclude(cluster, previous, outcome)
         self._log_retries(outcome)
 
-        if status.state not in UNSETTLED or status.cause.kind in _LOCAL_CAUSES:
+        is_repeated = status.state is State.WAITING and status.cause.kind in _LOCAL_STARTS
+        if status.state not in UNSETTLED or (
+            status.cause.kind in _LOCAL_CAUSES and not is_repeated
+        ):
             return
         # A follower can receive the end of a run before it regards the host as gone. A replica
         # cannot move, so no start follows until its host returns, which is another cause.

@@ -55,6 +55,22 @@ def test_failover_waits_for_an_entry_that_was_lost_with_the_same_host() -> None:
     assert cluster.execute_all() == ["start shop:web at gamma"]
 
 
+def test_plan_lists_a_waiting_program_whose_start_with_supervisorctl_is_repeated() -> None:
+    cluster = ManagedCluster({"shop:db": service(), "shop:web": service(sequence=2)})
+    cluster.execute_all()
+    cluster.set_intent("stopped", "shop:web")
+    cluster.run_for(2)
+    assert cluster.taps["beta"].runs.start_manually("shop:web") is None
+    cluster.report_states("shop:web", "beta", S.STARTING)
+    cluster.run_for(2)
+
+    cluster.answers["shop:db"] = (S.STARTING,)
+    cluster.lose("beta")
+    assert cluster.run_for(5) == ["start shop:db at gamma"]
+    assert state_of(cluster, "shop:web") is State.WAITING
+    assert any("shop:web" in plan.waiting for plan in cluster.core.view().plans)
+
+
 def test_application_explanation_names_what_each_process_waits_for_now() -> None:
     rules = {f"shop:{name}": service(sequence=n) for n, name in enumerate("abc", 1)}
     cluster = ManagedCluster(rules | {"shop:d": service("yard", sequence=3)}, plain=["yard:gate"])
