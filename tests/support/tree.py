@@ -17,7 +17,6 @@ MADE = {
     ".pytest_cache",
     ".ruff_cache",
     ".venv",
-    ".venv.tmp",
     "__pycache__",
     "build",
     "dist",

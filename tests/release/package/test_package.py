@@ -235,7 +235,7 @@ def test_bash_zsh_and_fish_complete_commands(installed: Host) -> None:
 
 def test_the_package_has_the_licences_and_the_units(installed: Host) -> None:
     text = installed.run("cat /usr/share/doc/supvisors-ng/copyright").lower().replace("_", "-")
-    bundled = entries().keys() - {"supervisor", "colorama"}  # colorama is for Windows
+    bundled = entries().keys() - {"supervisor"}
     assert [name for name in bundled if f"=\n{name} " not in text] == []
     assert "preact" in text
     units = installed.run("ls /usr/share/doc/supvisors-ng/examples")
