@@ -28,7 +28,7 @@ from supvisors.bus.codec import (
 from supvisors.bus.flood_limit import FloodLimit
 from supvisors.bus.session import BusSession
 from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
-from supvisors.core.protocol.inputs import BusInput, LinkCut, OtherVersionReceived, StreamRecord
+from supvisors.core.protocol.inputs import BusInput, LinkCut, StreamRecord
 from supvisors.core.protocol.messages import (
     Call,
     CallResult,
@@ -219,8 +219,8 @@ class NetworkTransport(ABC):
         envelope = self._session.open(peer, data, now_ms)
         if envelope is not None:
             self._deliver_facts(peer, self._session.handle_broadcast(peer, envelope, now_ms))
-        elif peer in self.version_errors:
-            self._deliver_facts(peer, [OtherVersionReceived(peer)])
+        else:
+            self._deliver_facts(peer, self._session.handle_rejected_broadcast(peer))
 
     def _on_response(self, peer: str, data: bytes) -> None:
         envelope = self._session.open(peer, data, wall_clock_ms())

@@ -61,6 +61,7 @@ from supvisors.core.protocol.inputs import (
     GroupsReset,
     HistoryReceived,
     NameMessageReceived,
+    OtherVersionReceived,
     PeerSnapshot,
     ProcessChanged,
     ReportsChanged,
@@ -171,6 +172,10 @@ class BusSession:
                 peer,
             )
         self.drop(peer, error.reason)
+
+    def handle_rejected_broadcast(self, peer: str) -> list[BusInput]:
+        """Return the input that a peer is alive, if it is known to use another bus version."""
+        return [OtherVersionReceived(peer)] if peer in self._version_errors else []
 
     def drop(self, peer: str, reason: str) -> None:
         """Count a dropped message from `peer`."""

@@ -110,7 +110,8 @@ def peek_records(state_dir: str | None) -> tuple[TableRecord, ...]:
 
 def _writes_in(data: bytes) -> Iterator[SavedTable]:
     digit = data[len(_MAGIC_PREFIX) : len(_MAGIC)]
-    if len(data) < _HEADER.size or not data.startswith(_MAGIC_PREFIX) or not digit.isdigit():
+    is_ours = data.startswith(_MAGIC_PREFIX) and b"1" <= digit <= b"9"
+    if len(data) < _HEADER.size or not is_ours:
         raise TableFormatError("its header is invalid")
     check_format(int(digit))
     _, synced_length = _HEADER.unpack_from(data)

@@ -327,6 +327,8 @@ class MemoryTransport:
         if envelope is not None:
             local_ms = self._network.wall_ms(self._session.address)
             self._deliver_facts(sender, self._session.handle_broadcast(sender, envelope, local_ms))
+        else:
+            self._deliver_facts(sender, self._session.handle_rejected_broadcast(sender))
 
     def on_request(self, sender: str, message: Message) -> None:
         """Handle a request, and send the response."""

@@ -921,7 +921,7 @@ def test_invalid_messages_are_dropped_and_counted_by_reason(
         ("beta", "from an unknown agent process"): 1,
         ("beta", "refers to an unknown host"): 2,
     }
-    assert len(alpha.facts) == facts
+    assert set(alpha.facts[facts:]) == {OtherVersionReceived("beta")}
 
 
 def test_buffer_for_records_that_precede_the_snapshot_is_bounded(

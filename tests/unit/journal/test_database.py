@@ -116,7 +116,7 @@ def test_non_database_file_raises_corrupt_journal_error(tmp_path: Path) -> None:
 def test_unsupported_format_raises_corrupt_journal_error(tmp_path: Path) -> None:
     Database(str(tmp_path)).close()
     with closing(sqlite3.connect(tmp_path / NAME)) as other, other:
-        other.execute("UPDATE about SET format = 99")
+        other.execute("UPDATE about SET format = 0")
     other.close()
     with pytest.raises(CorruptJournalError, match="unsupported format"):
         Database(str(tmp_path))

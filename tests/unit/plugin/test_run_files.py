@@ -51,7 +51,7 @@ DAMAGED: dict[str, Any] = {
     "no text": b"\xff\xfe",
     "deep": b"[" * 100_000,
     "a number": 1,
-    "another version": {"v": 2, "records": [{"programs": []}]},
+    "an invalid version": {"v": 0, "records": [{"programs": []}]},
     "no version": {"records": []},
     "no list": {"v": 1, "records": {"g:n": "stopped"}},
     "no records": {"v": 1},

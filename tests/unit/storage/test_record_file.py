@@ -116,15 +116,15 @@ def test_damaged_file_is_renamed_and_reported(content: bytes, tmp_path: Path) ->
     assert state.load() == FENCES
 
 
-def test_files_of_other_versions_are_reported_and_all_kept(tmp_path: Path) -> None:
+def test_damaged_files_are_reported_and_all_kept(tmp_path: Path) -> None:
     others = {
         "fences.json.damaged": b'{"v": 0, "fences": []}',
-        "fences.json.damaged.2": b'{"v": 9, "fences": []}',
+        "fences.json.damaged.2": b'{"v": 1, "fences": 7}',
     }
 
     for name, content in others.items():
         (tmp_path / "fences.json").write_bytes(content)
-        with pytest.raises(StateError, match=f"another version.* {name},"):
+        with pytest.raises(StateError, match=f"is damaged.* {name},"):
             StateFile(str(tmp_path), KIND).load()
 
     assert {each.name: each.read_bytes() for each in tmp_path.iterdir()} == others

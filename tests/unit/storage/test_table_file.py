@@ -59,15 +59,15 @@ def test_corrupt_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     assert TableFile(str(tmp_path)).load().is_lost, "the next agent knows it too"
 
 
-def test_tables_of_other_versions_are_reported_and_all_kept(tmp_path: Path) -> None:
+def test_damaged_tables_are_reported_and_all_kept(tmp_path: Path) -> None:
     _, table = written(tmp_path)
-    others = {DAMAGED_NAME: b"svtable0" + table[8:], f"{DAMAGED_NAME}.2": b"svtable9" + table[8:]}
+    others = {DAMAGED_NAME: b"svtable0" + table[8:], f"{DAMAGED_NAME}.2": b"svtablex" + table[8:]}
 
     for name, content in others.items():
         (tmp_path / FILE_NAME).write_bytes(content)
         writer = TableWriter(str(tmp_path), Log(), print)
         assert writer.load() == SavedTable(is_lost=True)
-        assert_mentions(writer.warnings()[0].title, "another version", name)
+        assert_mentions(writer.warnings()[0].title, "damaged", name)
 
     assert {each.name: each.read_bytes() for each in tmp_path.iterdir()} == others
 
