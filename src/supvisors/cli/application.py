@@ -187,7 +187,8 @@ def _usage_error_message(error: click.ClickException) -> str:
     command = context.command_path if context else "supvisors"
     message = error.format_message().strip().removeprefix("Invalid value: ")
     if isinstance(error, click.NoSuchCommand | click.NoSuchOption) and error.possibilities:
-        message = f"{error.message} Did you mean {error.possibilities[0]!r}?"  # the closest one
+        # Click would sort them by name, instead of listing the closest one first.
+        message = f"{error.message} Did you mean {' or '.join(map(repr, error.possibilities))}?"
     return f"{message}{'' if message.endswith(('.', '?')) else '.'} See '{command} --help'"
 
 

@@ -143,7 +143,7 @@ def test_the_console_script_matches_the_module_entry_point() -> None:
         (["log"], ["'log'", "Did you mean 'logs'"]),
         (["cluster", "updat"], ["Did you mean 'update'"]),
         (["chek"], ["'chek'", "Did you mean 'check'?", "See 'supvisors --help'"]),
-        (["stauts"], ["Did you mean 'status'? See"]),
+        (["stauts"], ["Did you mean 'stats' or 'status' or 'start'? See"]),
         (["--versoin"], ["--versoin", "See 'supvisors --help'"]),
         (["check", "--jsn"], ["--jsn", "See 'supvisors check --help'"]),
         (["check", "a", "b"], ["(b)", "See 'supvisors check --help'"]),

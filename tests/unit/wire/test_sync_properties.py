@@ -77,11 +77,12 @@ def test_with_a_journal_every_event_is_delivered(
 
 
 @settings(max_examples=150)
-@given(st.integers(0, 99), SWAPS, st.lists(USUAL, max_size=60))
+@given(st.integers(0, 99), SWAPS, st.booleans(), st.lists(USUAL, max_size=60))
 def test_without_a_journal_lost_events_are_reported_by_number(
-    seed: int, swap: float, steps: list[tuple[Any, ...]]
+    seed: int, swap: float, knows_host: bool, steps: list[tuple[Any, ...]]
 ) -> None:
-    world = run(seed, steps, has_journal=False, swap=swap)
+    begin = [("change", 0, 0), ("deliver", 100)] if knows_host else []
+    world = run(seed, begin + steps, has_journal=False, swap=swap)
     reported = [
         world.numbered["s1", number]
         for gap in world.delivered.gaps
@@ -89,7 +90,9 @@ def test_without_a_journal_lost_events_are_reported_by_number(
         for number in range(gap.first, gap.last + 1)
     ]
     assert sorted(world.delivered.events + reported) == expected(world)
-    assert accounted(world) == expected(world)
+    # wire/README.md: only a gap reports the first events of a host that the client does not know.
+    if knows_host:
+        assert accounted(world) == expected(world)
 
 
 @settings(max_examples=100)
