@@ -214,6 +214,8 @@ def test_a_flood_on_each_port_is_disconnected_and_reported(tmp_path: Path) -> No
         flooded.check_fails(SHORT[-1])
 
 
+# Beside a test that saturates the machine, libzmq can keep reading while the guard waits for a CPU.
+@pytest.mark.alone
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("flood", ALL, ids=str)
 def test_sustained_flood_uses_little_memory_and_loses_no_event(

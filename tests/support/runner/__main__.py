@@ -5,7 +5,8 @@ sockets. They mostly wait, so it has more workers than the machine has cores. Th
 the tests that only compute. It runs at the lowest priority, so that it never delays a heartbeat.
 
 The long targets have a third session, "load", whose tests saturate the machine. It follows the
-"timed" session, because the hosts of other tests would miss their heartbeats beside it.
+"timed" session, because the hosts of other tests would miss their heartbeats beside it. The last
+session, "alone", runs one test at a time.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ LONG_PYTEST_OPTIONS = {
     **PYTEST_OPTIONS,
     "timed": f"--numprocesses {2 * CORES + 1} --dist loadfile",
     "load": f"--numprocesses {CORES} --dist loadfile",
+    "alone": "--numprocesses 1",
 }
 LOWEST_PRIORITY = ("nice", "-n", "19")
 PROGRESS_INTERVAL_S = 15

@@ -43,7 +43,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     options = parser.getgroup("supvisors")
     options.addoption("--suite", choices=SUITES, help="run only this suite")
     options.addoption("--target", choices=LONG_TARGETS, help="run only the tests of this target")
-    options.addoption("--group", choices=("cpu", "timed", "load"), help="run only this group")
+    options.addoption(
+        "--group", choices=("cpu", "timed", "load", "alone"), help="run only this group"
+    )
     options.addoption(
         "--shard",
         type=_shard,
@@ -72,6 +74,7 @@ def pytest_configure(config: pytest.Config) -> None:
         "timers(values): shortens timers of the product, except in `make live-long`",
         "forks: calls os.fork(), so it runs in a process of its own that has no other threads",
         "saturates: uses all CPU time that it gets, so a long target runs it after the timed tests",
+        "alone: measures what an overloaded machine distorts, so a long target runs it by itself",
     ):
         config.addinivalue_line("markers", marker)
 
@@ -101,8 +104,12 @@ def _is_below(path: Path, folders: list[Path]) -> bool:
 def _group(item: pytest.Item) -> str:
     if _is_below(item.path, CPU_FOLDERS):
         return "cpu"
+    if not item.config.option.target:
+        return "timed"
+    if item.get_closest_marker("alone"):
+        return "alone"
     saturates = _is_below(item.path, LOAD_FOLDERS) or item.get_closest_marker("saturates")
-    return "load" if saturates and item.config.option.target else "timed"
+    return "load" if saturates else "timed"
 
 
 def _is_in_target(item: pytest.Item, config: pytest.Config) -> bool:

@@ -148,6 +148,21 @@ def test_long_target_has_its_scale_and_runs_saturating_tests_last(tmp_path: Path
     assert done.summary.startswith("2 passed\n")
 
 
+@pytest.mark.slow
+def test_long_target_runs_a_test_marked_alone_after_the_saturating_tests(tmp_path: Path) -> None:
+    source = (
+        "import pathlib, pytest\n"
+        "pytestmark = [pytest.mark.long('soak'), pytest.mark.saturates]\n"
+        "DONE = pathlib.Path(__file__).with_name('done')\n"
+        "@pytest.mark.alone\n"
+        "def test_memory():\n    assert DONE.exists()\n"
+        "def test_flood():\n    DONE.touch()\n"
+    )
+    done = run(tmp_path, source, "--target=soak", SUPVISORS_SOAK="1")
+    assert done.status == 0, done.output
+    assert done.summary.startswith("2 passed\n")
+
+
 TIMERS = """
 import subprocess, sys
 import pytest
