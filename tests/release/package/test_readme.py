@@ -9,8 +9,11 @@ import json
 import re
 from pathlib import Path
 
+import pytest
+
 from tests.support.debian.hosts import MARKS, Host, debian_hosts
 from tests.support.debian.pages import copy_checkout, example_host, run_page, sections, steps
+from tests.support.debian.uv import install_uv
 from tests.support.live.harness import wait_for
 from tests.support.tree import ROOT
 
@@ -18,6 +21,7 @@ pytestmark = MARKS
 
 README = sections((ROOT / "README.md").read_text())
 DEMO = "Try the demo"
+START = "Quick start"
 BUILD = "Build the package"
 FORM = "Form a cluster"
 KILL = "Kill a host"
@@ -46,17 +50,22 @@ def test_every_section_with_code_has_a_test() -> None:
     assert titles == {DEMO, BUILD, FORM, KILL, EVENTS, "Add your own programs", "Run the tests"}
 
 
+@pytest.mark.needs("micromamba")
 def test_readme_leads_from_a_checkout_to_a_failover_and_its_events(tmp_path: Path) -> None:
     with debian_hosts(tmp_path, ("alpha", "beta", "gamma")) as hosts:
         alpha = hosts["alpha"]
         copy_checkout(alpha)
-        ((first, second),) = re.findall(r"the packages `(\S+)` and `(\S+)`", README[DEMO])
-        alpha.run(f"apt install -y {first} {second}")
+        alpha.run("apt install -y make")
+        ((install_python, minor),) = re.findall(r"`(uv python install 3\.(\d+))`", README[DEMO])
+        install_uv(alpha, int(minor))
+        alpha.run(install_python, user="admin")
 
         (demo,) = steps(README[DEMO])
         assert "http://" in run_until(alpha, demo.script.strip(), "shop:database now runs on")
         alpha.wait_for("! pgrep -u admin python")
 
+        (packages,) = re.findall(r"the packages `(\S+)`, `(\S+)` and `(\S+)`", README[START])
+        alpha.run(f"apt install -y {' '.join(packages)}")
         run_page(alpha, README[BUILD], user="admin", directory="checkout")
         run_page(alpha, README[FORM], directory="~admin/checkout")
         wait_for(lambda: example_host(hosts), "the start of the example", every_s=0.5)

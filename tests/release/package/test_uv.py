@@ -1,28 +1,21 @@
 """The installation with uv in docs/install.md works word for word, and can be undone.
 
-The hosts run Debian, with the unit and file layout of Ubuntu or RHEL. All Pythons come from
-conda-forge, including the one that uv installs, so the tests need no access to uv's own builds.
+The hosts run Debian, with the unit and file layout of Ubuntu or RHEL.
 """
 
 from __future__ import annotations
 
-import json
-import platform
 import re
-import subprocess
-import sys
-import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from tests.support.client.builds import build_lock
-from tests.support.debian.debian_root import CACHE
 from tests.support.debian.hosts import MARKS, Host, debian_hosts
 from tests.support.debian.install_page import PAGE, REMOVE_UV, UV, UV_NEW, UV_TAKE_OVER
 from tests.support.debian.pages import copy_checkout, run_page, steps
+from tests.support.debian.uv import install_uv, python_archive
 
 pytestmark = [*MARKS, pytest.mark.needs("micromamba")]
 
@@ -97,45 +90,14 @@ LAYOUTS = {
 }
 
 
-def python_archive(version: str) -> bytes:
-    """Return a .tar.gz with conda-forge's Python in the directory `python`. It is cached."""
-    archive = CACHE / f"python-{version}.tar.gz"
-    script = f"""
-        micromamba create --quiet --yes --prefix "$PWD/python" --no-pyc \
-            --override-channels --channel conda-forge python={version}
-        tar --create --hard-dereference python/bin python/lib | gzip -1 > "$0.part"
-        mv "$0.part" "$0"
-    """
-    with build_lock("conda"), tempfile.TemporaryDirectory() as folder:
-        if not archive.exists():
-            subprocess.run(
-                ["bash", "-eo", "pipefail", "-c", script, archive], cwd=folder, check=True
-            )
-    return archive.read_bytes()
-
-
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
     """A host with uv and a checkout, but without Python."""
     (minor,) = re.findall(r"--python 3\.(\d+)", PAGE[UV])
-    download = {
-        "name": "cpython",
-        "arch": {"family": platform.machine()},
-        "os": "linux",
-        "libc": "gnu",
-        "major": 3,
-        "minor": int(minor),
-        "patch": 0,
-        "url": "file:///srv/python.tar.gz",
-    }
     with debian_hosts(tmp_path, ["alpha"]) as hosts:
         host = hosts["alpha"]
         copy_checkout(host)
-        host.write("/usr/local/bin/uv", Path(sys.executable).with_name("uv").read_bytes())
-        host.run("chmod +x /usr/local/bin/uv")
-        host.write("/srv/python.tar.gz", python_archive(f"3.{minor}"))
-        host.write("/srv/pythons.json", json.dumps({"python": download}))
-        host.write("/etc/uv/uv.toml", 'python-downloads-json-url = "/srv/pythons.json"')
+        install_uv(host, int(minor))
         host.write("/srv/worker.sh", WORKER)
         yield host
 
