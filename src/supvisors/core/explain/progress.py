@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from enum import IntEnum, auto
 from typing import Final
 
+from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.explain import texts
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
@@ -60,7 +61,8 @@ _Marked = dict[_Mark, dict[str, SlotOutcome]]
 class ProgressTracker:
     """Tracks which programs are starting, stopping or failed, for the statuses sent to clients."""
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: Shared, desired: DesiredStates) -> None:
+        self._desired = desired
         self._processes = shared.processes
         self._publisher = shared.publisher
         self._outbox = shared.outbox
@@ -107,6 +109,10 @@ class ProgressTracker:
             outcomes.pop(replica, None)
         if remaining := {mark: outcomes for mark, outcomes in marked.items() if outcomes}:
             self._programs[namespec] = remaining
+
+    def mark(self, namespec: str) -> None:
+        """Mark a program to be published again."""
+        self._changed[namespec] = None
 
     def invalidate(self) -> None:
         """Mark all programs to be published again."""
@@ -159,11 +165,13 @@ class ProgressTracker:
             ordered = ApplicationState.STARTING
 
         lacks_replica = _any_in_service(cluster, missing)
+        # A program with replicas has no slot if its rule leaves it no host, as `@` can.
+        is_spare = _Mark.SPARE in marked or self._desired.get(name).is_surplus
         progress = Progress(
             ordered,
             _Mark.COMPLETED in marked,
             lacks_replica,
-            _Mark.SPARE in marked,
+            is_spare,
             _Mark.IN_TURN in marked,
             is_current and _Mark.REPLACED in marked,
         )

@@ -102,7 +102,7 @@ class Views:
         self._slots = slots
         self._control_loop = control_loop
 
-        self._progress = ProgressTracker(shared)
+        self._progress = ProgressTracker(shared, desired)
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
         self.standbys = StandbyViews(slots, control_loop)
@@ -159,6 +159,11 @@ class Views:
                 if not is_regular or _may_be_misplaced(slot) or is_watched:
                     self._irregular.add(slot.key)
         self._publish()
+
+    def follow_scale(self, namespec: str) -> None:
+        """Publish the effect of a `scale` on a program that has no slot, and so no outcome."""
+        if not self._control_loop.of_program(namespec):
+            self._progress.mark(namespec)
 
     def _awaits_report(self, slot: Slot) -> bool:
         """Return whether the master has recorded a start or an end whose event has yet to arrive.

@@ -604,6 +604,7 @@ class Orchestrator:
                 self.control_loop.mark_application(name)
         elif ":" in record.name:
             self.control_loop.mark_program(record.name)
+            self.views.follow_scale(record.name)
             self._to_scale.add(application_of(record.scale.subject))
         else:
             self.control_loop.mark_application(record.name)

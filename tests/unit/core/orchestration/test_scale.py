@@ -86,6 +86,20 @@ def test_scaling_never_publishes_a_failure(single: bool, formula: str) -> None:
     assert not any(each.major_failure or each.minor_failure for each in statuses)
 
 
+def test_replica_for_which_no_host_is_left_is_a_failure_only_until_it_is_scaled_away() -> None:
+    cluster = shop(replace(RULE, single=False, addresses=("@", "beta", "gamma")))
+
+    def has_failure() -> bool:
+        (status,) = (s for s in cluster.core.view().applications if s.application_name == "shop")
+        return status.major_failure or status.minor_failure
+
+    assert running(cluster) == NAMES[:2]
+    assert not has_failure()
+    cluster.ask_master("scale", "shop:w", count=3)
+    cluster.run_for(2)
+    assert has_failure()
+
+
 @pytest.mark.parametrize(
     ("action", "names"),
     [
