@@ -165,7 +165,9 @@ class CurvePort:
         return self._has_frames() or self._connections.has_events()
 
     def _has_frames(self) -> bool:
-        return int(self._socket.getsockopt(zmq.EVENTS)) & _READABLE != 0
+        # libzmq stores subscriptions in this call for as long as a client sends them. Unlike
+        # `getsockopt`, it releases the GIL, so the receive guard can disconnect that client.
+        return bool(zmq.zmq_poll([(self._socket, _READABLE)], 0))
 
     def drain(self) -> list[ClientRequest]:
         """Process client messages for about `READ_SLICE_S`, and return the requests among them.

@@ -214,7 +214,7 @@ def test_a_flood_on_each_port_is_disconnected_and_reported(tmp_path: Path) -> No
         flooded.check_fails(SHORT[-1])
 
 
-# Beside a test that saturates the machine, libzmq can keep reading while the guard waits for a CPU.
+# A flood reaches its full speed only if the sender and libzmq each have a CPU.
 @pytest.mark.alone
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("flood", ALL, ids=str)
