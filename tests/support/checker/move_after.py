@@ -222,9 +222,8 @@ def may_be_waiting(cluster: HistoryView, slot: Slot, run: Run, at_s: float) -> b
     gaps = ((a.end_s, b.start_s) for a, b in pairwise(_stay(slot, run)))
     breaks_s = [end_s for start_s, end_s in gaps if end_s - start_s > BETWEEN_ATTEMPTS_MAX_S]
     breaks_s += [end_s for start_s, end_s in _uptimes(slot, run) if end_s - start_s >= WORKED_S]
-    return since_s < min(
-        _failures_s(slot, run, at_s), default=NEVER
-    ) + cluster.deadlines.message_s or any(since_s < each_s <= at_s for each_s in breaks_s)
+    known_s = min(_failures_s(slot, run, at_s), default=NEVER) + cluster.deadlines.message_s
+    return since_s < known_s or any(since_s < each_s <= at_s for each_s in breaks_s)
 
 
 def _may_be_excused(cluster: HistoryView, slot: Slot, since_s: float, until_s: float) -> bool:

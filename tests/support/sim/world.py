@@ -42,11 +42,7 @@ from tests.support.sim.network_conditions import NetworkConditions
 from tests.support.sim.operators import Operators
 from tests.support.sim.placements import give_nodes
 from tests.support.sim.published import PublishedCheck
-from tests.support.sim.recovery import (
-    breakdown,
-    outage,
-    permanent_breakdowns,
-)
+from tests.support.sim.recovery import breakdown, outage, permanent_breakdowns
 from tests.support.sim.scheduler import Action, Scheduler
 from tests.support.sim.supervisord import Supervisord
 from tests.support.sim.trace import Trace
@@ -86,7 +82,7 @@ class World:
         make_core: the class of the cores, which mutation tests replace.
         trace: receives every input and output; None for no trace.
         only: the indexes of the faults in `Plan.faults` that are injected; None for all.
-        has_machines: hosts report their machines, so that clones can be told from them.
+        has_machines: hosts report their machines, which distinguishes them from their clones.
 
     Attributes:
         history: the input of the checker.

@@ -103,7 +103,7 @@ class ProgressTracker:
 
     def forget(self, namespec: str, replica: str) -> None:
         """Stop tracking a program or replica that no longer exists."""
-        self._changed[namespec] = None
+        self.mark(namespec)
         marked = self._programs.pop(namespec, {})
         for outcomes in marked.values():
             outcomes.pop(replica, None)

@@ -273,11 +273,13 @@ class Homes:
         if not set(places) <= set(self.failed_homes()):
             return True
 
-        # They have all failed before the drain, as during an outage of a database, and may work by
-        # now. Without an attempt, the application would only restart on the drained host.
+        # There is no place to try, or the application has no home that it must leave.
         home = self._record.home
         if not places or not home or home in places:
             return False
+
+        # They have all failed before the drain, as during an outage of a database, and may work by
+        # now. Without an attempt, the application would only restart on the drained host.
         return any(self._cluster.host(name).drain is not None for name in self.hosts_at(home))
 
     def _layouts(self, starts: Starts) -> dict[str, Layout]:
