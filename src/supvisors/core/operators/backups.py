@@ -164,7 +164,11 @@ class Backups:
         is_colocated = self._slots.record(application_of(slot.namespec)).home
         if slot.assignment is None or slot.replica or not slot.rule.is_service or is_colocated:
             return None
-        return slot.namespec, slot.assignment.worked_on or slot.assignment.run.address
+
+        # After a move, `worked_on` names the previous host for another 30 s or more.
+        run = slot.assignment.run
+        host = run.address if slot.is_ready(run) else slot.assignment.worked_on or run.address
+        return slot.namespec, host
 
     def _is_unrepeatable(self, outcome: SlotOutcome) -> bool:
         """Return whether restoring a program's start could rerun a job or lose its arguments."""
