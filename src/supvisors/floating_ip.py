@@ -89,32 +89,62 @@ def _hold(address: _Address, interface: str) -> None:
     indexes = {name: index for index, name in socket.if_nameindex()}
     if (index := indexes.get(interface)) is None:
         raise AddressError(f"there is no interface {interface}", f"use one of {', '.join(indexes)}")
-    stopped, stop = os.pipe()  # an exception from a second signal would interrupt the removal
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT):
-        signal.signal(number, lambda *_: os.write(stop, b"."))
+
+    # An exception from a second signal would interrupt the removal, and handlers run out of order.
+    signals, writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+    signal.set_wakeup_fd(writer)
+    handled = [signal.SIGTERM, signal.SIGINT, signal.SIGQUIT]
 
     # Ansible sends the signal for a reload to each process of a group by name. In a terminal,
     # SIGHUP means that the session has ended.
     if "SUPERVISOR_ENABLED" in os.environ:
         for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
             signal.signal(number, signal.SIG_IGN)
+        handled += [signal.SIGTSTP, signal.SIGCONT]
     else:
-        signal.signal(signal.SIGHUP, lambda *_: os.write(stop, b"."))
+        handled.append(signal.SIGHUP)
+    for number in handled:
+        signal.signal(number, lambda *_: None)
 
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as link:
         link.bind((interface, 0))
         link.setblocking(False)
         try:
-            _renew_until_stopped(address, index, link, stopped)
+            _serve(address, index, link, signals)
         finally:
-            if _is_held(address, index):
-                _change(_RTM_DELADDR, 0, address, index)
+            _remove(address, index)
 
 
-def _renew_until_stopped(address: _Address, index: int, link: socket.socket, stopped: int) -> None:
-    """Add and announce the address every second, until the pipe `stopped` is readable."""
-    renewed_s = None
+def _serve(address: _Address, index: int, link: socket.socket, signals: int) -> None:
+    """Hold the address until a stop signal, except between SIGTSTP and SIGCONT.
+
+    The permit guard sends those when it suspends and continues the application.
+    """
     carrier_due_s = 0.0  # a start does not wait, so that another host is tried soon
+    while _renew_until_signal(address, index, link, signals, carrier_due_s) == signal.SIGTSTP:
+        _remove(address, index)
+        while (number := _next_signal(signals, None)) == signal.SIGTSTP:
+            pass
+        if number != signal.SIGCONT:
+            return
+        carrier_due_s = _now_s() + _CARRIER_WAIT_S
+
+
+def _next_signal(signals: int, timeout_s: float | None) -> int:
+    """Return the number of the next signal, or 0 after the timeout."""
+    return os.read(signals, 1)[0] if select.select([signals], [], [], timeout_s)[0] else 0
+
+
+def _remove(address: _Address, index: int) -> None:
+    if _is_held(address, index):
+        _change(_RTM_DELADDR, 0, address, index)
+
+
+def _renew_until_signal(
+    address: _Address, index: int, link: socket.socket, signals: int, carrier_due_s: float
+) -> int:
+    """Add and announce the address every second; return the first signal other than SIGCONT."""
+    renewed_s = None
     while True:
         _check(address)
         if _has_carrier(index):
@@ -130,8 +160,8 @@ def _renew_until_stopped(address: _Address, index: int, link: socket.socket, sto
         with suppress(OSError):  # for example, the queue is full; the next one follows soon
             _announce(address, index, link)
         _notify()
-        if select.select([stopped], [], [], _RENEWAL_S)[0]:
-            return
+        if (number := _next_signal(signals, _RENEWAL_S)) not in (0, signal.SIGCONT):
+            return number
 
 
 def _is_application_paused() -> bool:

@@ -39,6 +39,7 @@ from supvisors.agent.stored_rules.section_rules import SectionWatch
 from supvisors.agent.supervisord.local_actions import LocalActions
 from supvisors.agent.supervisord.maintenance import HostMaintenance
 from supvisors.agent.supervisord.orphan_keeper import OrphanKeeper, OrphanProbeServer
+from supvisors.agent.supervisord.permit_link import PermitLink
 from supvisors.agent.supervisord.supervisord_watch import SupervisordWatch
 from supvisors.agent.supervisord.tap_frames import CallFrame, HelloFrame, reports_in
 from supvisors.agent.supervisord.tap_link import TapLink
@@ -65,6 +66,7 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import (
     CompleteRequest,
+    ConfigurePermits,
     DirectorsChanged,
     EventOutput,
     InstructPlugin,
@@ -215,6 +217,9 @@ class Agent:
             lambda name: bool(core.infos(name)) if ":" in name else core.rules.is_managed(name),
         )
         self._watch = SupervisordWatch(settings.local.name, hello, link, core, log)
+        self._permits = PermitLink(
+            hello, lambda: config.settings, peers.liveness.endpoint, self.handle
+        )
         self._actions = LocalActions(
             self._watch,
             self.handle,
@@ -333,6 +338,7 @@ class Agent:
             self._checks.close()
         self._guard.close()
         self._link.close()
+        self._permits.close()
         self._join_service.close()
         self._router.close()
         await self._peers.close()
@@ -388,12 +394,20 @@ class Agent:
                 self._apply_membership(output)
             case InstructPlugin(instructions):
                 self._instruct(instructions)
-            case RunLocal():
-                self._actions.perform(output)
+            case RunLocal() | ConfigurePermits():
+                self._perform_locally(output)
             case CompleteRequest():
                 self._commands.complete(output)
             case _:
                 self._peers.perform(output)
+
+    def _perform_locally(self, output: RunLocal | ConfigurePermits) -> None:
+        if isinstance(output, ConfigurePermits):
+            self._permits.configure(output)
+        elif output.action == "promise":
+            self._permits.promise(output)
+        else:
+            self._actions.perform(output)
 
     def _write_log(self, entry: LogEntry) -> None:
         self._log.write(entry.level, entry.reason, entry.facts)
@@ -499,6 +513,7 @@ class Agent:
         wall_ms = time.time_ns() // 1_000_000
         self._peers.poll()
         self._router.poll()
+        self._permits.poll()
         self._join_service.poll()
         if self._state_lock is not None:
             self._state_lock.refresh_in_background()
@@ -517,7 +532,8 @@ class Agent:
         stall = self._watch.poll()
         # The core sets its wall clock from this, so the time spent above must not make it lag.
         wall_ms = time.time_ns() // 1_000_000
-        self.handle(LocalTick(settings.local.name, wall_ms, wall_ms, warnings, machine, *stall))
+        silent = self._permits.status.silent
+        self.handle(LocalTick(self._name(), wall_ms, wall_ms, warnings, machine, *stall, silent))
         self._loop.call_later(settings.tick_period_s, self._tick)
 
     def _send_heartbeat(self) -> None:
@@ -575,6 +591,7 @@ class Agent:
             ),
             *self._alarm_saver.warnings(),
             *self._guard.warnings(),
+            *self._permits.warnings(),
             *self._role_warnings(),
             *self._log.warnings(),
             *self._peers.host_warnings(),

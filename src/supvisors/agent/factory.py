@@ -281,6 +281,7 @@ def _core_options(settings: Settings, hello: HelloFrame) -> CoreOptions:
         consoles=settings.consoles,
         labels=settings.labels,
         core=settings.core,
+        has_guard=bool(hello.permit_socket),
         digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
     )
 

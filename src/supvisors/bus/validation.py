@@ -181,7 +181,7 @@ def check_call(call: Call) -> None:
         )
     if call.action in ("restart", "shutdown") and call.leader is None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
-    if call.action in ("confirm", "renew", "self_fence") and call.leader is None:
+    if call.action in ("confirm", "renew", "promise", "self_fence") and call.leader is None:
         raise InvalidValueError("a call about a permit must come from the master")
     if call.action == "deploy" and call.leader is None:
         raise InvalidValueError("a step of an update must come from the master")

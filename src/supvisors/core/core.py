@@ -153,6 +153,7 @@ class CoreOptions:
         consoles: the members from which operators may control the cluster.
         labels: the tags of this host, by which rules can select it.
         core: the directors of a mesh that vote and may become master; empty for all directors.
+        has_guard: the local supervisord has a permit guard.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -167,6 +168,7 @@ class CoreOptions:
     digests_without_directors: Digests | None = None
     labels: tuple[str, ...] = ()
     core: Sequence[str] = ()
+    has_guard: bool = False
 
 
 NO_DIGESTS: Final = Digests()
@@ -236,6 +238,7 @@ class Core:
             probe_secret,
             why_not_hosts,
             restore_rules,
+            has_guard=options.has_guard,
         )
         self._orchestrator = orchestrator
 
@@ -704,6 +707,7 @@ class Core:
         self._streams.apply_ended((*self._tap.ended, *self._coordinator.probes.ended_runs()))
         self._streams.apply_crashes(self._addresses.local, tick.crashed_pids)
         (self._member or self._streams).tick()
+        self._orchestrator.acknowledgements.tick(tick.silent_guards)
 
     def _handle_local_input(
         self, input_: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult

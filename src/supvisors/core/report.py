@@ -171,6 +171,7 @@ class SelfReport:
             is_starting=self._coordinator.is_starting,
             removed=self._coordinator.enrolment.notified if leads else (),
             permit_s=self._orchestrator.permit_s,
+            has_guard=self._orchestrator.acknowledgements.has_guard,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,

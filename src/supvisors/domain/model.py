@@ -570,6 +570,7 @@ class ProcessRule:
         lacks_wait_exit: another program requires it, and `wait_exit` is not written.
         start_mode: what `for_sections` has applied, if that has removed its start sequence.
         move_after: that of its application.
+        is_unfenced: under `failover`, it has an explicit `self_fence` of 0.
     """
 
     required: bool = False
@@ -599,6 +600,12 @@ class ProcessRule:
     lacks_wait_exit: bool = False
     start_mode: StartMode = StartMode.AUTOMATIC
     move_after: int | None = 0
+    is_unfenced: bool = False
+
+    @property
+    def suspends(self) -> bool:
+        """Whether it has the `self_fence` `suspend`, which is the default under `failover`."""
+        return self.has_failover and self.single and not (self.self_fence or self.is_unfenced)
 
     def for_sections(self, infos: Iterable[ProcessInfo]) -> ProcessRule:
         """Return the rule without its automatic start, if the sections of all hosts exclude that.

@@ -310,6 +310,7 @@ class Run:
             since. An expected exit is no failure, and neither is the memory limit of a process that
             had worked. It keeps its value when the run ends.
         is_memory_restart: its current process replaces one that has exceeded its memory limit.
+        suspended_ns: since when it is suspended for lack of a permit, in POSIX ns, otherwise 0.
     """
 
     incarnation: str
@@ -335,6 +336,7 @@ class Run:
     is_failing: bool = False
     is_memory_restart: bool = False
     fence_change: int = 0
+    suspended_ns: int = 0
 
     @property
     def execution_id(self) -> ExecutionId:
@@ -453,6 +455,7 @@ class Instruction:
         has_requires: its rule has entries in `requires`.
         is_started_from_other_host: its latest start was a `supervisorctl start` on another host.
         is_paused: an operator has paused its application, so a failed check restarts nothing.
+        suspends: it is suspended while the host has no permit, because it could be replaced.
     """
 
     namespec: str
@@ -487,6 +490,7 @@ class Instruction:
     has_requires: bool = False
     is_started_from_other_host: bool = False
     is_paused: bool = False
+    suspends: bool = False
 
     @property
     def is_stopped(self) -> bool:

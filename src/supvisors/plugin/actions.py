@@ -287,7 +287,7 @@ class SupervisorActions:
             "uid": os.geteuid() if config.uid is None else config.uid,
             "section": section_of(config),
             "process_num": process_num_of(config),
-            "spawned_s": hooks.spawned_mono_ns / 1e9,
+            "spawned_s": hooks.spawned_mono_ns / 1e9 + hooks.suspended_s,
             "logs": hooks.log_starts,
             "commands": {name: check_command(sections, name) for name in commands},
             "notify": "lost" if hooks.is_adopted else "none",

@@ -339,6 +339,7 @@ class Assembly:
             "problems": collected.problems,
             "classic": collected.classic,
             "pid_table_path": self._pid_table.path,
+            "permit_socket": self.runs.suspension.permit_guard.address,
             "instance": own_instance(supervisor_options).to_json(),
             "conf": os.path.abspath(conf) if isinstance(conf, str) else "",
             "plugin": __version__,

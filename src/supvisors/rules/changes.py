@@ -84,6 +84,9 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
     if rule.move_after is None:
         elements["move_after"] = NEVER
     if isinstance(rule, ProcessRule):
+        if rule.suspends:
+            elements["self_fence"] = "suspend"
+        del elements["is_unfenced"]
         for derived in ("single", "has_failover", "infers_required", "has_no_dependents"):
             del elements[derived]
         elements["instances"] = "one" if rule.single else "each"

@@ -25,6 +25,7 @@ from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Prog
 from supvisors.rules.dependencies import check_dependencies
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
+from supvisors.rules.self_fence import SUSPEND
 from supvisors.rules.table import NEVER
 
 #: The fields that a program inherits from its application unless it sets them.
@@ -82,6 +83,8 @@ def _application(
     # A mistyped value has its own error. The advice to add `failover` for a job would mislead.
     if "failover" in declaration.lines:
         inherited["has_failover"] = True
+    else:
+        _reject_suspension(declaration, declarations, diagnostics)
 
     programs = tuple(
         Program(
@@ -131,6 +134,27 @@ def _application(
     )
 
 
+def _reject_suspension(
+    declaration: Declaration, declarations: Declarations, diagnostics: Diagnostics
+) -> None:
+    """Report each `self_fence` `suspend` in an application without `failover`."""
+    owners: list[tuple[Declaration, Mapping[str, Any], Mapping[str, int]]]
+    owners = [(declaration, declaration.values, declaration.lines)]
+    for program in declaration.programs:
+        merged = _merged(program, declarations), _merged_lines(program, declarations)
+        owners.append((program, *merged))
+
+    for owner, values, lines in owners:
+        if values.get("self_fence") == SUSPEND:
+            diagnostics.add_error(
+                lines["self_fence"],
+                join(owner.path, "self_fence"),
+                "only a program under failover can be suspended",
+                "Add <failover> to the application, or use auto",
+                "suspend",
+            )
+
+
 def _with_inferred_required(program: Program, last_sequence: int) -> Program:
     """Make a program required under `failover` if its own rule shows that others depend on it.
 
@@ -167,6 +191,10 @@ def _check_apart(
 def _rule_of(fields: Mapping[str, Any]) -> ProcessRule:
     """Create a rule, and apply the defaults that depend on its other fields."""
     rule = ProcessRule(**fields)
+    if rule.self_fence == SUSPEND:
+        rule = replace(rule, self_fence=0)
+    elif rule.has_failover and fields.get("self_fence") == 0:
+        rule = replace(rule, is_unfenced=True)
     if "required" in fields or rule.start_sequence <= 0:
         rule = replace(rule, infers_required=False)
     if rule.has_failover and not rule.wait_exit and "starting_failure_strategy" not in fields:
@@ -190,6 +218,8 @@ def _application_rule(declaration: Declaration, diagnostics: Diagnostics) -> App
     fields = {**defaults, **declaration.values}
     if fields.get("move_after") == NEVER:
         fields["move_after"] = None
+    if fields.get("self_fence") == SUSPEND:
+        del fields["self_fence"]
     rule = ApplicationRule(**fields)
     if rule.is_colocated or rule.failover or "addresses" not in declaration.values:
         return rule

@@ -39,8 +39,6 @@ def application_element(
     if address := next((each for each in children if each.tag == "floating_address"), None):
         _check_address(address, own, diagnostics)
         children.remove(address)
-        if "self_fence" not in own.options:
-            children.append(Element("self_fence", address.line, {}, "auto", ()))
     line = OptionLine.in_file(own.file, own.line)
     return Element("application", line, {"name": name}, "", tuple(children))
 

@@ -10,6 +10,8 @@ from supvisors.domain.model import Topology
 
 #: Stands for `auto` in a parsed rule. `ClusterRules` replaces it when a rule is looked up.
 AUTO: Final = -1
+#: Stands for `suspend` until `resolve.py` has applied it; see `ProcessRule.suspends`.
+SUSPEND: Final = -2
 #: The value of `auto` with the default options.
 DEFAULT_AUTO_S: Final = 10
 

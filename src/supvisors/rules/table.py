@@ -25,7 +25,7 @@ from supvisors.domain.model import (
 from supvisors.domain.patterns import PatternError, compile_pattern
 from supvisors.domain.runs import SELF_FENCE_MAX_S
 from supvisors.domain.schedule import next_due_s
-from supvisors.rules.self_fence import AUTO
+from supvisors.rules.self_fence import AUTO, SUSPEND
 
 #: Maximum size of a rules file, far more than any cluster needs.
 BYTES_MAX: Final = 1024 * 1024
@@ -172,8 +172,8 @@ _PERCENT = integer(0, PERCENT_MAX, 25)
 _RESTART_LIMIT = integer(0, RESTART_LIMIT_MAX, 5)
 _SECONDS = integer(0, SELF_FENCE_MAX_S, 30)
 _SELF_FENCE = OptionKind(
-    lambda text: AUTO if text == "auto" else _SECONDS.read(text),
-    f"auto or {_SECONDS.allowed}",
+    lambda text: {"auto": AUTO, "suspend": SUSPEND}.get(text) or _SECONDS.read(text),
+    f"suspend, auto or {_SECONDS.allowed}",
     "auto",
 )
 _WAIT = integer(0, MOVE_AFTER_MAX_S, 60)

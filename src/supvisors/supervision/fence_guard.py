@@ -20,7 +20,7 @@ import socket
 import struct
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from enum import IntEnum
 
@@ -44,7 +44,7 @@ class Message(IntEnum):
 
     #: Carries the arguments of `Permit.renew`.
     RENEW = 1
-    #: Carries the PID and the stop signal of a program, and the result of `killing_pipe`.
+    #: Carries the PID and the stop signal of a program, and the result of `signalling_pipe`.
     ADD = 2
     #: supervisord is sending the stop signals.
     STOPPING = 3
@@ -75,22 +75,22 @@ def renew_guards(directory: str, incarnation: str, since_s: float) -> None:
                     sender.sendto(message, socket.MSG_DONTWAIT, os.path.join(directory, name))
 
 
-def killing_pipe(target: int) -> tuple[int, ...]:
-    """Return a pipe whose closing kills a process, or a group if `target` is negative.
+def signalling_pipe(target: int, number: int = signal.SIGKILL) -> tuple[int, ...]:
+    """Return a pipe whose closing signals a process, or a group if `target` is negative.
 
-    It never kills a later process or group with the same ID.
+    It never signals a later process or group with the same ID.
     """
     pipe = os.pipe()
     for end in pipe:  # the end that is closed last sends the signal, and that can be either
         with suppress(ProcessLookupError):
             fcntl.fcntl(end, fcntl.F_SETOWN, target)
-        fcntl.fcntl(end, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(end, fcntl.F_SETSIG, number)
         fcntl.fcntl(end, fcntl.F_SETFL, os.O_ASYNC)
     return pipe
 
 
 def close_harmlessly(pipe: tuple[int, ...]) -> None:
-    """Close a `killing_pipe` without killing its target."""
+    """Close a `signalling_pipe` without signalling its target."""
     for end in pipe:
         fcntl.fcntl(end, fcntl.F_SETFL, 0)
     for end in pipe:
@@ -102,26 +102,41 @@ def now_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-class _Program:
-    """The processes of one program, which are killed when this process exits.
+class GuardedProgram:
+    """The processes of one program, which get the signal `number` when this process exits.
 
     A *target* is a PID, or the negated ID of a process group, as for kill(2).
     """
 
-    def __init__(self) -> None:
+    def __init__(self, number: int = signal.SIGKILL) -> None:
+        self.signal = number
         #: By target.
         self._pipes: dict[int, tuple[int, ...]] = {}
         self._stop_signals: dict[int, int] = {}
-        self._members: set[int] = set()
+        self.members: set[int] = set()
 
     def __bool__(self) -> bool:
         return bool(self._pipes)
+
+    @property
+    def targets(self) -> set[int]:
+        return set(self._pipes)
 
     def add(self, pid: int, stop_signal: int, pipe: tuple[int, ...]) -> None:
         close_harmlessly(self._pipes.get(-pid, ()))  # the plugin may have repeated a change
         self._pipes[-pid] = pipe
         self._stop_signals[pid] = stop_signal
-        self._members.add(pid)
+        self.members.add(pid)
+
+    def adopt(self, pids: Iterable[int]) -> None:
+        """Add descendants of the program."""
+        for pid in pids:
+            self.members.add(pid)
+            # It may have exited, and a lack of descriptors must not kill the programs.
+            with suppress(OSError):
+                target = self._target_of(pid)
+                if target not in self._pipes:
+                    self._pipes[target] = signalling_pipe(target, self.signal)
 
     def scan(self) -> bool:
         """Drop the empty targets, and add those of descendants; return whether there are new ones.
@@ -135,18 +150,13 @@ class _Program:
 
         count = len(self._pipes)
         # Known members are kept, because their parent may have exited.
-        pending = [pid for pid in self._members if self._has_pipe(pid)]
-        self._members = set(pending)
+        pending = [pid for pid in self.members if self._has_pipe(pid)]
+        self.members = set(pending)
         while pending:
-            children = set(_children(pending.pop())) - self._members
-            self._members |= children
+            children = set(_children(pending.pop())) - self.members
+            self.members |= children
             pending += children
-            for child in children:
-                # It may have exited, and a lack of descriptors must not kill the programs.
-                with suppress(OSError):
-                    target = self._target_of(child)
-                    if target not in self._pipes:
-                        self._pipes[target] = killing_pipe(target)
+            self.adopt(children)
         return len(self._pipes) > count
 
     def _has_pipe(self, pid: int) -> bool:
@@ -160,7 +170,7 @@ class _Program:
 
         # Within supervisord's session, a process can join any group, such as that of another
         # program's daemon. Any other session contains only descendants of the programs.
-        if has_own_session or group_id in self._members or -group_id in self._pipes:
+        if has_own_session or group_id in self.members or -group_id in self._pipes:
             return -group_id
         return pid
 
@@ -168,12 +178,15 @@ class _Program:
         for pid, number in self._stop_signals.items():
             send_signal(pid, number)
 
-    def freeze(self) -> None:
-        """Suspend all groups, so that none can create another one before it is killed."""
+    def send(self, number: int) -> None:
+        for target in self._pipes:
+            send_signal(target, number)
+
+    def freeze(self, number: int = signal.SIGSTOP) -> None:
+        """Suspend all groups, including those that are being created meanwhile."""
         has_new = True
         while has_new:
-            for target in self._pipes:
-                send_signal(target, signal.SIGSTOP)
+            self.send(number)
             has_new = self.scan()
 
     def release(self) -> None:
@@ -205,8 +218,8 @@ def _children(pid: int) -> Iterator[int]:
                 yield from map(int, stream.read().split())
 
 
-def _create_timer() -> Callable[[float], None]:
-    """Return a function that sets the time at which the kernel kills this process."""
+def create_timer() -> Callable[[float], None]:
+    """Return a function that sets the time at which the kernel kills this process, or 0."""
     import ctypes  # only here, because supervisord imports this module too
 
     library = ctypes.CDLL("librt.so.1", use_errno=True)
@@ -235,9 +248,9 @@ class _Guard:
         self._agent = socket.socket(fileno=1)
         self._supervisord_pid = os.getppid()
         #: By the number that the plugin has given each.
-        self._programs: dict[int, _Program] = {}
+        self._programs: dict[int, GuardedProgram] = {}
         self._is_stopping = False
-        self._kill_at = _create_timer()
+        self._kill_at = create_timer()
         self._kill_at(self._time_s(KILL_FACTOR))
 
     def _time_s(self, factor: float) -> float:
@@ -277,7 +290,7 @@ class _Guard:
             case _ if sender is self._agent:
                 pass  # it may have fewer privileges than supervisord, so it can only renew
             case Message.ADD, number, pid, stop_signal:
-                program = self._programs.setdefault(number, _Program())
+                program = self._programs.setdefault(number, GuardedProgram())
                 program.add(int(pid), int(stop_signal), tuple(pipe))
             case Message.REMOVE, number, _, _ if number in self._programs:
                 self._programs.pop(number).release()
@@ -289,10 +302,15 @@ class _Guard:
                 sys.exit()
 
 
-def _main() -> None:
-    os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+def prepare_process(first_unused: int) -> None:
+    """Close the descriptors that supervisord has leaked, and make room for the pipes."""
+    os.closerange(first_unused, max(map(int, os.listdir("/proc/self/fd"))) + 1)
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+
+
+def _main() -> None:
+    prepare_process(first_unused=3)
     guard = _Guard(*map(float, sys.argv[1:]))
     os.write(2, ARMED)
     os.dup2(0, 2)  # this closes the stream, and keeps its descriptor from being used for a pipe

@@ -76,7 +76,8 @@ class HealthChecks:
         run = self._core.local_run(namespec)
         monitor = self._monitors.pop(namespec, None)
 
-        if run is not None and run.health:
+        # A suspended process cannot pass a check. Its next monitor begins without failures.
+        if run is not None and run.health and not run.suspended_ns:
             group, _, name = namespec.partition(":")
             rule = self._core.rules.process(group, name)
             if (

@@ -43,7 +43,7 @@ from supvisors.domain.runs import (
     Run,
     RunCommand,
 )
-from supvisors.supervision import fence_guard
+from supvisors.supervision import fence_guard, permits
 from supvisors.supervision.descendants import Descendants, MainExit
 from supvisors.supervision.pid_table import (
     PidEntry,
@@ -289,7 +289,7 @@ class SupervisordWatch:
                 continue
             if boot_ns(child.started + 1) < self._link.responded_ns:
                 continue  # supervisord has responded since this fork
-            # A fence guard, or a child that hangs on a file, never becomes a program.
+            # A guard, or a child that hangs on a file, never becomes a program.
             if not (_is_guard(child.pid) or is_file_helper(child.pid)):
                 return True
         return False
@@ -355,4 +355,5 @@ class SupervisordWatch:
 
 
 def _is_guard(pid: int) -> bool:
-    return os.fsencode(fence_guard.__file__) in Path(f"/proc/{pid}/cmdline").read_bytes()
+    command = Path(f"/proc/{pid}/cmdline").read_bytes()
+    return any(os.fsencode(each) in command for each in (fence_guard.__file__, permits.__name__))

@@ -97,6 +97,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
         conf: the path of supervisord's main configuration file.
         plugin, supervisor, python: the versions that supervisord is running.
         classic: the facts on which the options of classic Supvisors depend.
+        permit_socket: the abstract name of the permit guard's socket, or '' if there is no guard.
     """
 
     v: int
@@ -114,6 +115,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     supervisor: str = ""
     python: str = ""
     classic: ClassicContext = NO_CONTEXT
+    permit_socket: str = ""
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):

@@ -18,7 +18,8 @@ def floating_ip_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[C
         if kind_of(config) is not ProgramKind.FLOATING_ADDRESS or name == ADDRESS_PROCESS:
             continue
         section = reading.sections[process]
-        if not rules.process(group, name).self_fence:
+        rule = rules.process(group, name)
+        if not (rule.self_fence or rule.suspends):
             problem = f"{process} has no self_fence, so two hosts hold its address in a partition"
             hint = "Set self_fence to auto in the rules of its application"
             yield problem_at(reading, section, "command", problem, hint)

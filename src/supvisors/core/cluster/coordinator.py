@@ -81,7 +81,7 @@ class Coordinator:
         self.absences = Absences(shared)
 
         self.probes = LivenessProbes(
-            shared, limits.tick_period_s, limits.inactivity_s, self._machine_of
+            shared, limits.tick_period_s, limits.inactivity_s, self.machine_of
         )
         self.directors = Directors(
             mastership.directors,
@@ -152,13 +152,14 @@ class Coordinator:
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
-    def _machine_of(self, peer: Address) -> Machine | None:
+    def machine_of(self, peer: Address) -> Machine | None:
+        """Return where the supervisord of a peer runs, if that is known."""
         latest = peer.heartbeat.machine if peer.heartbeat is not None else None
         return latest or self.holders.holder(peer)
 
     def ips(self) -> dict[str, str]:
         """Return the IP address that each host has last reported."""
-        machines = {peer.name: self._machine_of(peer) for peer in self._addresses.peers}
+        machines = {peer.name: self.machine_of(peer) for peer in self._addresses.peers}
         machines[self._local.name] = self.own_name.machine
         return {name: machine.ip for name, machine in machines.items() if machine and machine.ip}
 

@@ -47,7 +47,7 @@ class FailureDetector:
     ) -> None:
         self._clock = shared.clock
         self._local = shared.addresses.local
-        self._limits = limits
+        self.limits = limits
         self._membership = membership
         self._leadership = leadership
         self._losses = losses
@@ -94,7 +94,7 @@ class FailureDetector:
             for peer in self._losses.declare(wall_ns, is_new, self._confirm):
                 if self._probes.is_dead(peer) and not peer.has_left:
                     self._membership.mark_abandoned(peer)
-                if self._limits.auto_fence and not peer.has_left:
+                if self.limits.auto_fence and not peer.has_left:
                     self._membership.set_fenced(peer, True, auto=True)
         elif master is not None:
             self._losses.follow_master(master, wall_ns)
@@ -148,7 +148,7 @@ class FailureDetector:
             return not self._membership.is_fresh(peer)
 
         # This agent has only just gained its quorum, so the host may still be connecting to it.
-        if self._checked_s < self._quorum_s + self._limits.connect_s:
+        if self._checked_s < self._quorum_s + self.limits.connect_s:
             return False
 
         # A host whose snapshot did not arrive is SILENT, even if it sends heartbeats and its

@@ -50,7 +50,8 @@ REMEMBERED_MAX: Final = 1000
 HEARTBEATS_MAX: Final = 64
 #: Calls that are harmless to repeat. They are frequent, so they are neither logged nor remembered.
 READS: Final = frozenset(
-    {"tail", "statistics", "failure_output", "versions", "confirm", "renew", "self_fence", "deploy"}
+    {"tail", "statistics", "failure_output", "versions", "deploy"}
+    | {"confirm", "renew", "promise", "self_fence"}
 )
 #: The maximum characters of a result per message, and in total. A character may take six bytes, and
 #: a message has at most 65,536.

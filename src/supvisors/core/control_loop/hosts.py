@@ -9,7 +9,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.records import Assignment, HostRecord, RunRecord, slot_key
-from supvisors.core.reconciler.model import Host, HostState
+from supvisors.core.reconciler.model import Host, HostState, LostPermit
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
@@ -37,11 +37,19 @@ class Hosts:
         by_name: the `Host` objects, which are replaced as the hosts change.
         in_transition: the hosts whose state can change through the passing of time alone.
         renewed_s: by host, the arrival of the last heartbeat for which this agent gave a permit.
+        permits: by lost host, the permit of the directors that it may still have.
     """
 
     def __init__(
-        self, shared: Shared, coordinator: Coordinator, desired: DesiredStates, probe_secret: str
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        desired: DesiredStates,
+        probe_secret: str,
+        *,
+        has_guard: bool,
     ) -> None:
+        self._has_guard = has_guard
         self._addresses = shared.addresses
         self._processes = shared.processes
         self._clock = shared.clock
@@ -56,6 +64,7 @@ class Hosts:
         self.by_name: dict[str, Host] = {}
         self.in_transition = NO_ADDRESSES
         self.renewed_s: dict[str, float] = {}
+        self.permits: dict[str, LostPermit] = {}
 
     def get(self, name: str) -> Host:
         """Return the state and load of a host. An unknown host is returned as lost."""
@@ -100,6 +109,7 @@ class Hosts:
             is_shutting_down=is_present and address.stream.leaving == "shutdown",
             contact_s=received_s if state is HostState.LOST and received_s != NEVER else None,
             cut_from=self._cut_from(address),
+            permit=before.permit,
         )
 
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
@@ -109,6 +119,18 @@ class Hosts:
         self._reporting = self._reporting.with_member(address, state is HostState.REPORTING)
         self.by_name[name] = host
         return host != before
+
+    def set_permit(self, name: str, permit: LostPermit | None) -> bool:
+        """Update the permit of a lost host, and return whether it has changed."""
+        if permit == self.permits.get(name):
+            return False
+        if permit is None:
+            del self.permits[name]
+        else:
+            self.permits[name] = permit
+        if name in self.by_name:
+            self.by_name[name] = replace(self.by_name[name], permit=permit)
+        return True
 
     def set_load(self, address: Address, pending: int, planned: Sequence[int]) -> int:
         """Update the load of a host, and return its previous loading.
@@ -189,7 +211,7 @@ class Hosts:
         """Return the labels that a host publishes or, while it is away, those in the table."""
         if address is self._addresses.local:
             return self._own_labels
-        record = self._record(address.name)
+        record = self.record(address.name)
         is_present = state in (HostState.REPORTING, HostState.LATE)
         if address.heartbeat is not None and (is_present or record is None):
             return address.heartbeat.labels
@@ -197,7 +219,7 @@ class Hosts:
 
     def has_other_stored_labels(self, name: str) -> bool:
         """Return whether the table's labels for a host differ from those in use."""
-        record = self._record(name)
+        record = self.record(name)
         return record is not None and record.labels != self.get(name).labels
 
     def _state(self, address: Address) -> HostState:
@@ -232,13 +254,14 @@ class Hosts:
 
     # --- what the table knows about hosts --------------------------------------------------
 
-    def _record(self, name: str) -> HostRecord | None:
+    def record(self, name: str) -> HostRecord | None:
+        """Return the table's latest record of a host, or None."""
         record = self._table.get(("host", "", name))
         return record if isinstance(record, HostRecord) else None
 
     def _needs_loss_record(self, address: Address) -> bool:
         is_absent = self._coordinator.absences.is_absent(address.name)
-        return not is_absent and self._record(address.name) is not None
+        return not is_absent and self.record(address.name) is not None
 
     def introduce_from_table(self, silent: AddressSet) -> None:
         """Load the last saved processes of silent hosts that have never reported to this agent.
@@ -263,7 +286,7 @@ class Hosts:
 
         records = []
         for name, processes in infos.items():
-            host = self._record(name)
+            host = self.record(name)
             secret = host.probe_secret if host is not None else ""
             for saved in self._coordinator.last_reports.processes(name, secret):
                 processes[saved.namespec] = self._corrected(
@@ -290,10 +313,19 @@ class Hosts:
             secret = self._probe_secret if is_local else address.secret
             reported = address.heartbeat.machine if address.heartbeat is not None else None
             machine = self._coordinator.own_name.machine if is_local else reported
-            record = HostRecord(address.name, host.incarnation, secret, machine, labels=host.labels)
+            stored = self.record(address.name)
+            record = replace(
+                stored or HostRecord(address.name, ""),
+                incarnation=host.incarnation,
+                probe_secret=secret,
+                machine=machine,
+                is_released=False,
+                labels=host.labels,
+                has_guard=self._has_guard if is_local else _has_guard(address, stored),
+            )
             if machine is None and address.liveness.relay is not None:
                 record = replace(record, machine=self._coordinator.holders.holder(address))
-            if host.state is HostState.REPORTING and record != self._record(address.name):
+            if host.state is HostState.REPORTING and record != stored:
                 self._table.write(record)
 
     def is_cold_start(self) -> bool | None:
@@ -303,7 +335,7 @@ class Hosts:
         """
         states = set()
         for name in self._coordinator.directors.voters or self._addresses.names:
-            record = self._record(name)
+            record = self.record(name)
             host = self.get(name)
             if record is not None:
                 if host.state is HostState.REPORTING and host.incarnation == record.incarnation:
@@ -312,6 +344,12 @@ class Hosts:
         if HostState.LATE in states:
             return None
         return bool(states) and HostState.UNREACHABLE not in states
+
+
+def _has_guard(address: Address, stored: HostRecord | None) -> bool:
+    if address.heartbeat is not None:
+        return address.heartbeat.has_guard
+    return stored is not None and stored.has_guard
 
 
 def _info(assignment: Assignment, run: RunRecord) -> ProcessInfo:

@@ -90,6 +90,7 @@ class Slots:
         self.hosts = hosts
         self.ending: Cause | None = None
         self.inherited_s: float | None = None
+        self.has_permits = False
         self.rules_at = 0
         self.off_before_update: frozenset[str] = frozenset()
         self.marks = ReleaseMarks(shared, self._table)
@@ -111,6 +112,7 @@ class Slots:
             self.inherited_s,
             self.rules_at,
             self._detector.quorum_since_s,
+            self.has_permits,
         )
 
     def record(self, application: str) -> ApplicationRecord:

@@ -40,7 +40,12 @@ def release_hint(slot: Slot) -> str:
 
     if run is None or not run.is_fence_suspended:
         return ""
-    host = run.address
+    return confirmation_hint(slot, run.address)
+
+
+def confirmation_hint(slot: Slot, host: str) -> str:
+    """Return how to release a program that a host which cannot be reached may still run."""
+    application = slot.namespec.partition(":")[0]
     return (
         f"bring {host} back, or make sure that it is switched off and run "
         f"'supvisors resume {application} --confirm-off {host}'"

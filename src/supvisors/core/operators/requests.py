@@ -442,8 +442,15 @@ class Requests:
 
         # An application that is already resumed may be waiting for the confirmation.
         ever_paused = [each.name for each in self._desired if each.pause.timestamp]
-        for name in request.names or ever_paused:
+        for name in request.names or dict.fromkeys([*ever_paused, *self._awaiting_permit_of(host)]):
             yield DesiredState(name, resume=replace(cause, subject=name))
+
+    def _awaiting_permit_of(self, host: str) -> Iterator[str]:
+        """Yield the applications that wait until the permit of a lost host has ended."""
+        for name in self._control_loop.applications:
+            statuses = (each.own_status for each in self._control_loop.of_application(name))
+            if any(each.reason is Reason.FENCING and each.subject == host for each in statuses):
+                yield name
 
     def _check_not_held(self, namespecs: Sequence[str], host: str) -> None:
         """Reject a move or a start on a host if a pause holds the program on another one."""

@@ -93,9 +93,9 @@ class HostInstructions:
         self._desired = desired
 
         self._changed_processes = shared.processes.follow()
-        #: The rules, whether a master was known, and whether this host was drained. If one of them
-        #: changes, all is computed again.
-        self._basis: tuple[RuleBook, bool, bool] | None = None
+        #: The rules, whether a master was known, whether this host was drained, and whether all
+        #: hosts had listed their programs. If one of them changes, all is computed again.
+        self._basis: tuple[RuleBook, bool, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
         self._local_programs: dict[str, tuple[ProgramKind, Timing, ProcessRule]] = {}
@@ -169,8 +169,14 @@ class HostInstructions:
         for namespec in self._changed_processes.take():
             if self._local_section(namespec) != self._local_programs.get(namespec):
                 names.add(namespec)
+            elif (instruction := self._instructions.get(namespec)) and not instruction.is_paused:
+                is_local = namespec in self._local_programs
+                if is_local and instruction.suspends != self._can_be_replaced(namespec):
+                    names.add(namespec)
 
-        basis = self._processes.rules, self._coordinator.has_working_master, self._is_drained
+        has_master = self._coordinator.has_working_master
+        knows_all = not self._coordinator.losses.unlisted or self._directors.is_member
+        basis = self._processes.rules, has_master, self._is_drained, knows_all
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
             self._is_changed = True
             self._basis = basis
@@ -276,6 +282,7 @@ class HostInstructions:
         return replace(
             instruction,
             is_paused=True,
+            suspends=False,
             reports_crashes=False,
             defers_autorestart=False,
             counts_failures=False,
@@ -323,6 +330,7 @@ class HostInstructions:
             reports_crashes=self._master_handles_crashes(namespec, rule),
             defers_autorestart=self._master_handles_autorestart(namespec, rule),
             self_fence_s=rule.self_fence,
+            suspends=self._can_be_replaced(namespec),
             is_excluded=is_excluded,
             # The master would not start it here again, and it may fit nowhere else.
             counts_failures=rule.is_restarted and not is_excluded and not self._is_drained,
@@ -337,6 +345,22 @@ class HostInstructions:
             stop_order=rule.stop_order(depth, kind, timing.priority, timing.stopwaitsecs),
             application_order=self._requirements.stop_order(namespec.partition(":")[0]),
         )
+
+    def _can_be_replaced(self, namespec: str) -> bool:
+        """Return whether a program is to be suspended, because another host could start it."""
+        process = self._processes.find(namespec)
+        if process is None or not process.rule.suspends:
+            return False
+
+        rule = process.rule
+        if rule.addresses == (self._local.name,) or rule.is_by_index:
+            return False
+
+        # It does not know which programs the other hosts have.
+        if self._directors.is_member or self._coordinator.losses.unlisted:
+            return True
+        others = (each for each in process.infos if each is not self._local)
+        return any(self._is_allowed(namespec, each.name) for each in others)
 
     def _master_handles_crashes(self, namespec: str, rule: ProcessRule) -> bool:
         """Return whether a crash must reach the master, and not be hidden by `autorestart`."""

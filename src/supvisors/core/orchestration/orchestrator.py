@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import rejections
+from supvisors.core.cluster.acknowledgements import Acknowledgements
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -41,6 +42,7 @@ from supvisors.core.orchestration.cleanup import Cleanup
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.instructions import HostInstructions
 from supvisors.core.orchestration.permits import HostPermits
+from supvisors.core.orchestration.revocations import Revocations
 from supvisors.core.orchestration.scheduler import Scheduler
 from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.system_stop import SystemStop, ending_after
@@ -119,6 +121,8 @@ class Orchestrator:
         probe_secret: str,
         why_not_hosts: Callable[[int], str],
         restore_rules: RulesRestorer,
+        *,
+        has_guard: bool = False,
     ) -> None:
         self._why_not_hosts = why_not_hosts
         self._shared = shared
@@ -134,7 +138,8 @@ class Orchestrator:
         self._to_scale: set[str] = set()
         self._cleanup = Cleanup(shared, self._table, self.desired)
 
-        self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
+        self._hosts = Hosts(shared, coordinator, self.desired, probe_secret, has_guard=has_guard)
+        self.acknowledgements = Acknowledgements(shared, coordinator, has_guard=has_guard)
         self._permits = HostPermits(shared, coordinator, self._hosts)
         self.slots = Slots(
             shared,
@@ -149,6 +154,14 @@ class Orchestrator:
         )
 
         self.control_loop = ControlLoop(shared, self._table, self._hosts, self.slots)
+        self._revocations = Revocations(
+            shared,
+            coordinator,
+            desired=self.desired,
+            hosts=self._hosts,
+            control_loop=self.control_loop,
+            acknowledgements=self.acknowledgements,
+        )
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
         self._sender = CommandSender(shared, coordinator, self.desired)
         self._scheduler = Scheduler(shared, self._table, self.slots, self.control_loop)
@@ -204,7 +217,8 @@ class Orchestrator:
     @property
     def has_work(self) -> bool:
         """Whether a state change has not been evaluated yet, so that `advance` must run."""
-        return not self.control_loop.is_up_to_date or self._table.has_changes
+        is_outdated = not self.control_loop.is_up_to_date or self._revocations.has_work
+        return is_outdated or self._table.has_changes
 
     @property
     def due_s(self) -> float | None:
@@ -237,7 +251,8 @@ class Orchestrator:
 
     def serve(self, call: Call) -> None:
         """Pass a peer's validated call to the component that handles its action."""
-        if not self._exchange.handle_call(call) and not self._permits.handle_call(call):
+        parts = self._exchange, self._permits, self.acknowledgements
+        if not any(part.handle_call(call) for part in parts):
             self._forwarder.serve(call)
 
     def respond(self) -> None:
@@ -569,6 +584,8 @@ class Orchestrator:
             self.deployments.follow_table(key)
             self.views.revision += 1
         elif kind == "host":
+            self._follow_host(key[2])
+
             # A host may have become silent before a new director has received its first table.
             host = self._shared.addresses.set_of([key[2]])
             is_unknown = host.intersects(self._coordinator.losses.unknown)
@@ -609,6 +626,10 @@ class Orchestrator:
         else:
             self.control_loop.mark_application(record.name)
 
+    def _follow_host(self, name: str) -> None:
+        self.acknowledgements.follow(name)
+        self._revocations.follow(name)
+
     def _permit_s_of(self, address: Address) -> int:
         if address is self._shared.addresses.local:
             return self.permit_s
@@ -618,6 +639,7 @@ class Orchestrator:
         removed = self._hosts.forget_removed()
         for name in removed:
             self._permits.forget(name)
+            self._follow_host(name)
             self._coordinator.holders.release(name)
             self.control_loop.mark_host(name)
         if removed and self._table.is_writable:
@@ -647,6 +669,7 @@ class Orchestrator:
                     self.slots.forget_labels(address)
                 self.control_loop.mark_host(address.name)
             self._permits.handle_permit_request(address, self._permit_s_of(address))
+            self._follow_host(address.name)
 
         for namespec in self.slots.take_shifted():
             self.desired.affected.add(namespec)
@@ -685,7 +708,9 @@ class Orchestrator:
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         has_table = self._table.is_writable and not self._table.is_incomplete
         acts = leads and may_act and has_table and self._take_over()
+        self._revocations.revoke(may_act=acts, is_tick=is_tick)
         self._reconcile_as(may_act=acts)
+        self._revocations.restore()
         if self.ending is not None and self.slots.ending is None:
             # A crash has just ended the cluster, which overrides the commands of the first call.
             self._reconcile_as(may_act=acts)
@@ -705,6 +730,7 @@ class Orchestrator:
 
     def _advance_permits(self, *, is_tick: bool) -> None:
         self._permits.advance(is_tick=is_tick)
+        self.slots.has_permits = self.acknowledgements.is_enabled
 
         # The master has learned when the permits of its predecessors end, which changes how long
         # it waits for each silent host.

@@ -93,6 +93,7 @@ class LocalTick:
         stall: why supervisord does not respond, or '' if it does.
         ended: runs that have ended during that stall.
         crashed_pids: other processes that have crashed during it, and wait for `autorestart`.
+        silent_guards: the directors whose permit guards do not answer that of this host.
     """
 
     address: str
@@ -103,6 +104,7 @@ class LocalTick:
     stall: str = ""
     ended: tuple[ProgramReport, ...] = ()
     crashed_pids: tuple[int, ...] = ()
+    silent_guards: tuple[str, ...] = ()
 
 
 @immutable

@@ -269,6 +269,7 @@ class Heartbeat:
         ended: runs that have ended, each with its host; see `ingest/ended_runs.py`.
         crashed_pids: see `LocalTick`.
         cannot_commit: it is the master, but starts nothing; see `Table.obstacle`.
+        has_guard: its supervisord has a permit guard; see docs/internals/permits.md.
     """
 
     number: Count
@@ -313,6 +314,7 @@ class Heartbeat:
     ended: tuple[tuple[Name, ProgramReport], ...] = ()
     crashed_pids: CrashedPids = ()
     cannot_commit: bool = False
+    has_guard: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""
@@ -781,8 +783,8 @@ MaintenanceAction = Literal["reread", "failure_output", "versions", "check"]
 QueryAction = Literal["tail", "signal", "statistics", "log_level", "examine", MaintenanceAction]
 #: The actions of a `Call`. Supervisord starts and stops processes, restarts, shuts down and reads
 #: logs. The agent accepts requests as the master, merges desired state and measures its host. For
-#: `confirm` and `renew`, see `core/orchestration/permits.py`. The argument of `deploy` is a
-#: `StepCommand`.
+#: `confirm` and `renew`, see `core/orchestration/permits.py`, and for `promise`
+#: `core/orchestration/revocations.py`. The argument of `deploy` is a `StepCommand`.
 RpcAction = Literal[
     "start",
     "stop",
@@ -795,6 +797,7 @@ RpcAction = Literal[
     "check_director",
     "confirm",
     "renew",
+    "promise",
     "deploy",
     QueryAction,
 ]

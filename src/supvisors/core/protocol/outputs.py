@@ -26,6 +26,7 @@ from supvisors.core.protocol.messages import (
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import Body, ProcessFacts, ProcessInfo
+from supvisors.domain.permits import PermitConfig
 from supvisors.domain.runs import BY_NOTHING, Instructions, ProcessCause, RunCommand
 
 LogValue = str | int | float | bool | None
@@ -385,6 +386,20 @@ class SendNameMessage:
 
 
 @immutable
+class ConfigurePermits:
+    """Replace the configuration of this host's permit guard.
+
+    Attributes:
+        reported: the name, IP address and `internal_port` that each director has reported.
+        has_master: the bus works, so the guards should be able to reach each other too.
+    """
+
+    config: PermitConfig
+    reported: tuple[tuple[str, str, int], ...] = ()
+    has_master: bool = False
+
+
+@immutable
 class RunLocal:
     """Execute an action, such as a start or stop, in the local supervisord or in this agent.
 
@@ -461,6 +476,7 @@ Output = (
     | DirectorsChanged
     | RunLocal
     | InstructPlugin
+    | ConfigurePermits
     | CompleteRequest
     | MonitorProbes
     | ProbeHolders

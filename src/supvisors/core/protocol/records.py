@@ -568,6 +568,9 @@ class HostRecord:
         machine: the holder of the name; see `core/cluster/identity.py`.
         is_released: an operator has replaced or removed it, so any machine may take the name.
         labels: those that it last published, which apply while it is down.
+        has_guard: that supervisord has a permit guard.
+        lost_at: the timestamp at which a master found it lost with a permit, until it is back.
+        is_revoked: no director acknowledges it; see `core/orchestration/revocations.py`.
     """
 
     address: str
@@ -576,6 +579,9 @@ class HostRecord:
     machine: Machine | None = None
     is_released: bool = False
     labels: Labels = ()
+    has_guard: bool = False
+    lost_at: Count = 0
+    is_revoked: bool = False
 
     @property
     def key(self) -> Key:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
 from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Cluster, Command, Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.move_after import uptime_due_s
+from supvisors.core.reconciler.permits import awaited_permit
 from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.reconciler.runs import fenced_s
 from supvisors.domain.immutable import replace
@@ -28,7 +30,8 @@ def with_commands(cluster: Cluster, outcome: SlotOutcome) -> SlotOutcome:
                 commands.append(command)
             continue
 
-        at_s = fenced_s(cluster, run)
+        permit = awaited_permit(cluster, slot, run)
+        at_s = permit.end_s if permit and permit.end_s < math.inf else fenced_s(cluster, run)
         if at_s is not None and (status.deadline_s is None or at_s < status.deadline_s):
             status = replace(status, deadline_s=at_s)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import ChainMap
 from collections.abc import Mapping
 from dataclasses import field
@@ -58,6 +59,33 @@ class HostState(StrEnum):
     SHUT_DOWN = "shut_down"
 
 
+class PermitWait(StrEnum):
+    """What the master waits for before the permit of a lost host counts as over."""
+
+    #: The host, because the whole network has only just returned.
+    RECONNECTION = "reconnection"
+    #: The promises of a majority of the voters.
+    PROMISES = "promises"
+    #: The end of a permit that no longer is renewed.
+    EXPIRY = "expiry"
+    #: The host or an operator, because a director has left it a standing permit at its shutdown.
+    STANDING = "standing"
+
+
+@immutable
+class LostPermit:
+    """The directors' permit with which a lost host may still run its programs.
+
+    Attributes:
+        lost_at: see `HostRecord`. Only a later confirmation that the host is off counts.
+        end_s: from when the programs are certainly suspended.
+    """
+
+    wait: PermitWait
+    lost_at: int = 0
+    end_s: float = math.inf
+
+
 @immutable
 class Host:
     """The state and load of one host, as `reconcile()` sees it.
@@ -78,6 +106,7 @@ class Host:
         contact_s: if it is lost, when its last heartbeat arrived. Otherwise, or if none did, None.
         cut_from: the master, if the host is alive but its link to the master is broken. It only
             explains why a command fails.
+        permit: if it is lost and has a permit guard, what is known of its permit.
     """
 
     state: HostState = HostState.LOST
@@ -95,6 +124,7 @@ class Host:
     is_shutting_down: bool = False
     contact_s: float | None = None
     cut_from: str = ""
+    permit: LostPermit | None = None
 
     @property
     def is_gone(self) -> bool:
@@ -122,6 +152,7 @@ class Cluster:
         conciliation_strategy: None if the option is not set.
         rules_at: the timestamp of the stored rules, or 0. Earlier failures have a lower `ended_at`.
         inherited_s: no permit of an earlier master began later. None unless the caller is master.
+        has_permits: the directors acknowledge the hosts, which suspend programs without that.
         quorum_since_s: when the caller last gained a quorum, or None while it has none.
     """
 
@@ -137,6 +168,7 @@ class Cluster:
     inherited_s: float | None = None
     rules_at: int = 0
     quorum_since_s: float | None = None
+    has_permits: bool = False
 
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""

@@ -16,6 +16,7 @@ from supvisors.core.reconciler.model import Application, Cluster, HostState, Slo
 from supvisors.core.reconciler.move_after import reason_to_wait, with_times
 from supvisors.core.reconciler.moves import after_survival
 from supvisors.core.reconciler.pauses import with_suspension
+from supvisors.core.reconciler.permits import awaited_permit, is_suspended_old_copy
 from supvisors.core.reconciler.placement import unreported_start
 from supvisors.core.reconciler.runs import (
     fenced_s,
@@ -53,6 +54,11 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
             if record.is_presumed and updated.is_active:
                 assigned = assigned_runs(cluster, application)
                 updated = after_survival(cluster, application, updated, assigned)
+
+                # Its replacement may have worked since, so it must not continue with its memory.
+                if is_suspended_old_copy(slot, updated):
+                    cause = Cause(kind=CauseKind.HOST_RECONNECTED, address=updated.address)
+                    updated = replace(updated, stop_requested=cause)
             known.append(updated)
 
     # Step 2: find the other runs, and decide which run is the assigned one.
@@ -140,11 +146,11 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
         return replace(_ended(cluster, record, phase), is_presumed=True)
 
-    if record.is_alive and host.is_gone:
+    if record.is_alive and host.is_gone and awaited_permit(cluster, slot, record) is None:
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
         return replace(_ended(cluster, record, phase), is_presumed=True)
 
-    # The host is only late, or only its agent is down, so the program probably still runs.
+    # The host is only late, only its agent is down, or it may still have a permit.
     return record
 
 

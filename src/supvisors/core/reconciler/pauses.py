@@ -91,7 +91,8 @@ def is_unconfirmed(slot: Slot) -> bool:
 
 def with_suspension(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
     """Return the next assigned run of a slot with an up-to-date `is_fence_suspended`."""
-    is_suspended = bool(slot.rule.self_fence) and _is_suspended(cluster, slot, run)
+    is_fenced = bool(slot.rule.self_fence) or (slot.rule.suspends and cluster.has_permits)
+    is_suspended = is_fenced and _is_suspended(cluster, slot, run)
     if is_suspended == run.is_fence_suspended:
         return run
     return replace(run, is_fence_suspended=is_suspended)
@@ -113,7 +114,8 @@ def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
 
     # After `resume`, the host still has an unfenced run, or could begin one without a permit.
     if cluster.is_reporting(run.address):
-        return run.is_alive or is_paused_on_host(slot, run.address)
+        is_unfenced = run.is_alive and not slot.rule.suspends
+        return is_unfenced or is_paused_on_host(slot, run.address)
 
     # An operator has confirmed that the host is off, or has removed it from the cluster.
     confirmed_off_host = slot.desired.resume.address

@@ -21,6 +21,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.moves import is_further_attempt, replacement_status
+from supvisors.core.reconciler.permits import awaited_permit
 from supvisors.core.reconciler.placement import (
     Obstacle,
     is_removed,
@@ -146,8 +147,10 @@ def _doubtful_status(cluster: Cluster, application: Application, slot: Slot) -> 
         state = cluster.host(run.address).state
 
         # Its host may keep it running until the permit expires.
-        if run.self_fence_s and state in _OUT_OF_CONTACT:
-            kind = CauseKind.COLD_START if is_cold_start else CauseKind.SELF_FENCE
+        is_fenced = run.self_fence_s and state in _OUT_OF_CONTACT
+        if is_fenced or awaited_permit(cluster, slot, run):
+            loss = CauseKind.SELF_FENCE if is_fenced else CauseKind.HOST_LOST
+            kind = CauseKind.COLD_START if is_cold_start else loss
             cause = Cause(kind=kind, subject=slot.namespec, address=run.address)
             return Status(State.WAITING, Reason.FENCING, run.address, cause)
 

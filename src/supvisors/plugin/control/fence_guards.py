@@ -71,7 +71,7 @@ class FenceGuard:
 
     def _add(self, namespec: str, pid: int, stop_signal: int, *, flags: int) -> None:
         message = Message.ADD.encode(pid, stop_signal, program=self.namespecs[namespec])
-        pipe = fence_guard.killing_pipe(-pid)
+        pipe = fence_guard.signalling_pipe(-pid)
         rights = socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", pipe)
         try:
             self._socket.sendmsg([message], [rights], flags)  # `send_fds` ignores the flags

@@ -87,7 +87,12 @@ class ProcessHooks:
         spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
         descendants: see `PidEntry`.
         stopped_s: when the last stop began, on `time.monotonic`.
+        suspended_since_s: since when the permit guard has suspended the process, or None.
+        suspended_s: for how long the current process was suspended before.
     """
+
+    suspended_since_s: float | None = None
+    suspended_s = 0.0
 
     def __init__(
         self,
@@ -271,6 +276,10 @@ class ProcessHooks:
             return stop()
 
         def automatic_transition() -> None:
+            # A process that is suspended does not prove anything by outlasting `startsecs`.
+            if self.suspended_since_s is not None and process.state == ProcessStates.STARTING:
+                return
+
             # Supervisor would send SIGKILL to a PID that it has already reaped.
             if not self._is_exit_deferred:
                 causes.run_automatically(transition)
@@ -322,6 +331,7 @@ class ProcessHooks:
     def note_spawn(self, mono_ns: int) -> None:
         """Record the time of a spawn, on the clock of `monotonic_ns`."""
         self.spawned_mono_ns = mono_ns
+        self.suspended_s = 0.0
         self.descendants = ()
         self._adopted = None
         self._fatal_reason = ""

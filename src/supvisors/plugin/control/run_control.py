@@ -39,6 +39,7 @@ from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.control.notify_socket import NotifySocket
 from supvisors.plugin.control.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.plugin.control.start_retries import StartRetries
+from supvisors.plugin.control.suspension import Suspension
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.wake import Wakeups
 from supvisors.plugin.own_programs.agent_program import agent_of, is_agent, user_of
@@ -91,6 +92,11 @@ _REJECTIONS: Final = {
     Rejection.NO_PERMIT: (
         "{0} has self_fence in the rules, and this host has no permit yet. Hint: if this lasts, "
         "check that the master reaches a majority of the directors"
+    ),
+    Rejection.SUSPENDED: (
+        "{0} is not started, because this host has no permit from the directors, which may run it "
+        "elsewhere. Hint: reconnect this host or start the other directors. If they are gone for "
+        "good, run 'supvisors cluster recover'"
     ),
     Rejection.OTHER_RULES: (
         "the master and this host have different self_fence rules for {0}. Hint: if this lasts, "
@@ -159,6 +165,7 @@ class RunControl:
         self.tracker = RunTracker(incarnation, time.time_ns, is_connected, fence_guard.now_s)
         self.files = RunFiles(guard)
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
+        self.suspension = Suspension(guard, self.tracker, socket_directory)
         self._start_retries = StartRetries(self.tracker)
         self._guard = guard
         self._supervisord: Supervisor  # set by `begin`
@@ -197,7 +204,9 @@ class RunControl:
         directory = options.supvisors.effective.get("state_dir", "").strip()
         if self._guard.wrap(state_dir_conflict, "")(options):
             directory = ""  # the files in there belong to another supervisord
-        self.files.open(options, directory, user_of(agent_of(supervisord)))
+        agent_uid = user_of(agent_of(supervisord))
+        self.files.open(options, directory, agent_uid)
+        self._guard.wrap(self.suspension.permit_guard.begin, None)(options, directory, agent_uid)
 
         if not self._is_instructed:
             self.tracker.instruct(self.files.instructions())
@@ -224,6 +233,7 @@ class RunControl:
             remainder.descendants.kill()
         if is_last:
             self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
+        self.suspension.permit_guard.end(is_last=is_last)
 
     def instruct(self, instructions: Instructions) -> None:
         """Store the desired state from the agent, such as which programs are stopped or disabled.
@@ -232,6 +242,7 @@ class RunControl:
         """
         self._is_instructed = True
         self.tracker.instruct(instructions)
+        self.suspension.follow_rules()
 
     def poll(self) -> None:
         """Check leftover process groups, health restarts and retries, and save the local stops."""
@@ -242,6 +253,7 @@ class RunControl:
             self._respawn_unhealthy()
         self._start_retries.poll()
         self._restart_updated()
+        self.suspension.poll()
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
         self.files.save_runs(tuple(self.tracker.programs.updated.values()))
@@ -502,6 +514,8 @@ class RunControl:
             return self.tracker.is_active(namespec) or self._begin_run(hooks, None) is None
         if hooks.process.state == ProcessStates.STOPPED:
             return self._autostart(hooks)
+        if self.tracker.conditions.forbids_spawn(namespec):
+            return False  # Supervisor tries again in each iteration of its loop
         if self.tracker.instruction(namespec).has_checks and self._has_remainder(namespec):
             return False  # old workers could hold the port, or pass the new process's checks
         may_continue = self.tracker.respawn(namespec)
@@ -654,6 +668,7 @@ class RunControl:
                 tracker.gave_up(namespec, hooks.start_error())
 
         self._observe_stop(hooks, state)
+        self.suspension.observe(hooks, state)
         return restarts
 
     def _observe_stop(self, hooks: ProcessHooks, state: int) -> None:

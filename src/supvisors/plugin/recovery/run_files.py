@@ -29,6 +29,7 @@ from supervisor.options import ServerOptions
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.files.reading import read_whole
+from supvisors.files.writing import replace_file
 from supvisors.formats.versions import NewerFormatError, check_format
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
@@ -219,26 +220,11 @@ class RunFiles:
 
     def _write_as_child(self, data: bytes | None) -> None:
         self._become_agent_user()
-        _replace_file(self._writer_path, data)
+        replace_file(self._writer_path, data)
 
     def _become_agent_user(self) -> None:
         if self._uid != os.getuid() and self._options.drop_privileges(self._uid):
             raise PermissionError(errno.EPERM, "cannot switch to the agent's user")
-
-
-def _replace_file(path: str, data: bytes | None) -> None:
-    """Atomically and durably replace a file, or remove it if `data` is None."""
-    directory, name = os.path.split(path)
-    temporary = os.path.join(directory, f".{name}.new")
-    with contextlib.suppress(FileNotFoundError):
-        os.unlink(path if data is None else temporary)
-    if data is not None:
-        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
-            stream.write(data)
-            stream.flush()
-            os.fsync(stream.fileno())
-        os.replace(temporary, path)
-    os.fsync(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
 
 
 def _parse_instructions(entries: list[object]) -> Instructions:

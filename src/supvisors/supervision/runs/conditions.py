@@ -38,6 +38,8 @@ class Rejection(Enum):
     #: The program's section has `schedule`, but the master starts it as a service.
     JOB = auto()
     NO_PERMIT = auto()
+    #: The program would be suspended at once, because the directors' permit has expired.
+    SUSPENDED = auto()
     #: The master's `self_fence` differs from this host's.
     OTHER_RULES = auto()
 
@@ -51,6 +53,7 @@ class StartConditions:
         is_connected: returns whether the agent is connected to the plugin.
         leaving: why supervisord is stopping all programs, or None if it is not.
         silent_since_s: when the host lost contact with the cluster, or None while it has a master.
+        lacks_permit: the permit guard has suspended this host's programs, or would do so.
     """
 
     def __init__(self, is_connected: Callable[[], bool]) -> None:
@@ -58,6 +61,7 @@ class StartConditions:
         self.is_connected = is_connected
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.silent_since_s: float | None = None
+        self.lacks_permit = False
         self.loaded_checks: dict[str, Mapping[str, LoadedChecks]] = {}
         self._by_name: dict[str, Instruction] = {}
         #: By namespec, the cached results of `with_loaded_checks`.
@@ -147,4 +151,10 @@ class StartConditions:
             return Rejection.ALIVE
         if instruction.surplus_of:
             return Rejection.SURPLUS
-        return Rejection.DISABLED if instruction.is_disabled else None
+        if instruction.is_disabled:
+            return Rejection.DISABLED
+        return Rejection.SUSPENDED if self.forbids_spawn(program.namespec) else None
+
+    def forbids_spawn(self, namespec: str) -> bool:
+        """Return whether a new process of a program could work beside its replacement."""
+        return self.lacks_permit and self.instruction(namespec).suspends

@@ -303,6 +303,8 @@ class ProgramTable:
         program.is_running = False
         program.awaited_check = ANY_CHECK
         self.set_health(program, HealthState.NONE)
+        if program.run is not None and program.run.suspended_ns:
+            self.update(program, suspended_ns=0)
 
     def set_health(self, program: Program, health: HealthState, reason: str = "") -> None:
         run = program.run

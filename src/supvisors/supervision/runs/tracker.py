@@ -261,7 +261,8 @@ class RunTracker:
 
     def _may_take_over(self, instruction: Instruction) -> bool:
         """Return whether this host makes a start that it had left to the master."""
-        if self.failover.needs_permit(instruction.namespec):
+        namespec = instruction.namespec
+        if self.failover.needs_permit(namespec) or self.conditions.forbids_spawn(namespec):
             return False
 
         # No master will start a paused program anywhere else, so there is no reason to wait.
@@ -436,6 +437,12 @@ class RunTracker:
         program.has_process = True
         program.is_running = True
         self.health.refresh(program)
+
+    def set_suspended(self, namespec: str, *, is_suspended: bool) -> None:
+        """Record that the permit guard has suspended or continued the program's process."""
+        program = self.programs.get(namespec)
+        if program.active_run is not None:
+            self.programs.update(program, suspended_ns=self._wall_ns() if is_suspended else 0)
 
     def reaped(self, namespec: str) -> None:
         """Record that the process has exited although its run may continue, as in BACKOFF."""
@@ -616,7 +623,7 @@ class RunTracker:
             run: its run, as saved in the PID table. With None, the process counts as autostarted.
         """
         program = self.programs.add(namespec)
-        run = run or self.programs.local_run(program, Origin.AUTOSTART)
+        run = replace(run or self.programs.local_run(program, Origin.AUTOSTART), suspended_ns=0)
         self.programs.set_local_stop(program, None)
         self._inherit(program, run)
         program.spawned_s = self._monotonic_s()

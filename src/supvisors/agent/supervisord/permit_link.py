@@ -1,0 +1,210 @@
+"""The agent's connection to the permit guard of its host; see `supervision/permits/guard.py`."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import socket
+import struct
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from supvisors.agent.supervisord.tap_frames import HelloFrame
+from supvisors.bus.endpoint import Resolver
+from supvisors.config import PROBE_PORT_OFFSET, Settings
+from supvisors.core.protocol.inputs import LocalResult
+from supvisors.core.protocol.outputs import ConfigurePermits, RunLocal
+from supvisors.daemon.tasks import start_task
+from supvisors.domain.notice import Notice
+from supvisors.supervision.liveness_probe import ProbeEndpoint
+from supvisors.supervision.permits.network import Endpoints
+
+RECONNECT_S: Final = 0.1
+#: How long the exchange may take to begin before the host is reported as unprotected.
+PROTECTION_GRACE_S: Final = 30.0
+#: How often the name of a director that does not answer is looked up again.
+LOOKUP_PERIOD_S: Final = 30.0
+_RISK: Final = "its programs are not suspended if it is cut off, and may then run twice"
+
+
+class _Promise(msgspec.Struct, tag="promise"):
+    id: str
+    ago: str
+
+
+class GuardStatus(msgspec.Struct, tag="status", frozen=True):
+    """The guard's state at the last tick; see `PermitHolder`."""
+
+    is_protected: bool = False
+    silent: tuple[str, ...] = ()
+    exempt: tuple[str, ...] = ()
+    problem: str = ""
+
+
+_DECODER: Final = msgspec.json.Decoder(_Promise | GuardStatus)
+
+
+class PermitLink:
+    """Configures the guard, and passes the master's requests for promises on to it.
+
+    Args:
+        endpoint: returns that of this host's liveness probe, whose secret and port the guard uses.
+    """
+
+    def __init__(
+        self,
+        hello: HelloFrame,
+        settings: Callable[[], Settings],
+        endpoint: Callable[[], ProbeEndpoint],
+        handle_input: Callable[[LocalResult], None],
+    ) -> None:
+        self.status = GuardStatus()
+        self._hello = hello
+        self._settings = settings
+        self._endpoint = endpoint
+        self._handle_input = handle_input
+        self._loop = asyncio.get_running_loop()
+        self._resolver = Resolver()
+
+        self._wanted: ConfigurePermits | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._writer: asyncio.StreamWriter | None = None
+        #: Since when no guard can have been running, because supervisord and its guard are gone.
+        self._gone_s: float | None = None
+        self._protected_s = self._loop.time()
+        #: By host string, its IP addresses, and when they were last looked up.
+        self._ips: dict[str, Sequence[str]] = {}
+        self._looked_up_s: dict[str, float] = {}
+
+    def configure(self, wanted: ConfigurePermits) -> None:
+        self._wanted = wanted
+        if self._task is None and self._hello.permit_socket and wanted.config.needed != 0:
+            self._protected_s = self._loop.time()
+            self._task = start_task(self._stay_connected())
+        self._look_up(wanted.config.directors)
+        self._send_config()
+
+    def promise(self, call: RunLocal) -> None:
+        """Report how many seconds ago the guard last acknowledged the host `call.argument`."""
+        if self._writer is not None:
+            self._send({"promise": call.argument, "id": call.call_id})
+        elif self._gone_s is not None:
+            self._loop.call_soon(self._answer, call.call_id, repr(self._loop.time() - self._gone_s))
+        else:
+            self._loop.call_soon(self._answer, call.call_id, "")
+
+    def poll(self) -> None:
+        """Ask for the guard's status. Call this at each tick."""
+        self._send({})
+        self._look_up(self.status.silent)
+        if self.status.is_protected or self._wanted is None or not self._wanted.has_master:
+            self._protected_s = self._loop.time()
+
+    def warnings(self) -> Iterator[Notice]:
+        """Yield a warning if this host's programs could run twice after a partition."""
+        if self._wanted is None or self._wanted.config.needed == 0:
+            return
+        name = self._wanted.config.name
+
+        if not self._hello.permit_socket:
+            title = f"the supervisord of {name} has no permit guard, so {_RISK}"
+            yield Notice("permit_guard_missing", title, "restart that supervisord")
+        elif self.status.problem:
+            title = f"the permit guard of {name} cannot listen on {self.status.problem}"
+            yield Notice("permit_port_unusable", title, "stop the program that uses this port")
+        elif self.status.exempt or self._loop.time() >= self._protected_s + PROTECTION_GRACE_S:
+            silent = ", ".join(self.status.exempt or self.status.silent) or "the directors"
+            yield Notice(
+                "permits_blocked",
+                f"{name} gets no acknowledgements from {silent}, so {_RISK}",
+                f"allow UDP between the hosts on the port of the liveness probe "
+                f"({self._endpoint()[2]} here), and upgrade and restart every supervisord",
+            )
+
+    def close(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    # --- the connection --------------------------------------------------------------------
+
+    async def _stay_connected(self) -> None:
+        while True:
+            try:
+                reader, writer = await asyncio.open_unix_connection(
+                    f"\0{self._hello.permit_socket}"
+                )
+            except ConnectionRefusedError:
+                break
+            except OSError:
+                await asyncio.sleep(RECONNECT_S)
+                continue
+
+            try:
+                # Any user can take the name once supervisord and its guard are gone.
+                if _peer_pid(writer) != self._hello.supervisord_pid:
+                    break
+                self._writer = writer
+                self._send_config()
+                await self._read(reader)
+            finally:
+                self._writer = None
+                writer.close()
+            await asyncio.sleep(RECONNECT_S)
+        self._gone_s = self._loop.time()
+
+    async def _read(self, reader: asyncio.StreamReader) -> None:
+        with suppress(OSError):
+            while (line := await reader.readline()).endswith(b"\n"):
+                match _DECODER.decode(line):
+                    case _Promise(call_id, ago):
+                        self._answer(call_id, ago)
+                    case status:
+                        self.status = status
+
+    def _answer(self, call_id: str, ago: str) -> None:
+        self._handle_input(LocalResult(call_id, "" if ago else "FAILED", result=ago))
+
+    def _send(self, content: dict[str, object]) -> None:
+        if self._writer is not None and not self._writer.is_closing():
+            self._writer.write(msgspec.json.encode(content) + b"\n")
+
+    # --- where the directors are -----------------------------------------------------------
+
+    def _send_config(self) -> None:
+        if self._wanted is None or self._writer is None:
+            return
+
+        # A name may not resolve, and a reported address may be behind NAT, so the guard tries both.
+        found: dict[str, set[tuple[str, int]]] = {n: set() for n in self._wanted.config.directors}
+        for name, ip, port in self._wanted.reported:
+            found[name].add((ip, port + PROBE_PORT_OFFSET))
+        for entry in self._settings().known:
+            if entry.name in found and entry.port is not None:
+                port = entry.port + PROBE_PORT_OFFSET
+                found[entry.name].update((ip, port) for ip in self._ips.get(entry.host, ()))
+
+        endpoints = Endpoints(*self._endpoint(), {n: sorted(each) for n, each in found.items()})
+        self._send({"config": self._wanted.config, "endpoints": endpoints})
+
+    def _look_up(self, directors: Sequence[str]) -> None:
+        now_s = self._loop.time()
+        for entry in self._settings().known if directors else ():
+            is_due = now_s >= self._looked_up_s.get(entry.host, -math.inf) + LOOKUP_PERIOD_S
+            if is_due and entry.name in directors:
+                self._looked_up_s[entry.host] = now_s
+                self._resolver.find(entry.host, partial(self._on_resolved, entry.host))
+
+    def _on_resolved(self, host: str, ips: Sequence[str] | OSError) -> None:
+        if not isinstance(ips, OSError) and ips != self._ips.get(host):
+            self._ips[host] = ips
+            self._send_config()
+
+
+def _peer_pid(writer: asyncio.StreamWriter) -> int:
+    sock = writer.get_extra_info("socket")
+    pid: int = struct.unpack("iII", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
+    return pid

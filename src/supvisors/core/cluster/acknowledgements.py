@@ -1,0 +1,171 @@
+"""Tells this host's permit guard whom to ask, and whom to acknowledge.
+
+See docs/internals/permits.md. `core/orchestration/revocations.py` is the master's side.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.protocol.messages import Call, CallResult
+from supvisors.core.protocol.outputs import ConfigurePermits, RunLocal
+from supvisors.core.protocol.records import ClusterRecord, HostRecord
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import NEVER, Address
+from supvisors.domain.model import AddressState, Topology
+from supvisors.domain.permits import PERMIT_SHARE, PermitConfig, needed_of
+
+#: With fewer voters, no majority can exist without a host that has merely vanished.
+VOTERS_MIN: Final = 3
+#: A director's port counts as blocked if only its guard is silent for this many inactivity
+#: timeouts. By then its agent has reported it if this host's packets do not arrive at all.
+BLOCKED_AFTER_TIMEOUTS: Final = 2
+
+
+class Acknowledgements:
+    """Derives the `PermitConfig` of this host from the voters and the table's revocations.
+
+    Attributes:
+        has_guard: the local supervisord has a permit guard.
+        permit_s: for how long an acknowledgement counts.
+        regained_s: the last tick at which this agent had lost contact with a majority of the
+            voters, or `NEVER`. The time before its first majority does not count.
+    """
+
+    def __init__(self, shared: Shared, coordinator: Coordinator, *, has_guard: bool) -> None:
+        self.has_guard = has_guard
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._coordinator = coordinator
+        self._table = coordinator.table
+        self._limits = coordinator.detector.limits
+        self.permit_s = PERMIT_SHARE * self._limits.inactivity_s
+        self.regained_s = NEVER
+        self._has_had_majority = False
+
+        self._secrets: dict[str, str] = {}
+        self._refused: set[str] = set()
+        self._has_changed_hosts = False
+        self._sent: ConfigurePermits | None = None
+        #: The last rules, and whether any of them has `failover`.
+        self._rules: tuple[object, bool] = None, False
+        #: By director, since when its agent has been in contact while its guard was silent.
+        self._blocked_since_s: dict[str, float] = {}
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether hosts need permits. A member assumes so, because it does not know the voters."""
+        rules = self._processes.rules
+        if rules is not self._rules[0]:
+            self._rules = rules, any(each.has_failover for each in rules.group_rules)
+        if not self._rules[1] or self._coordinator.directors.is_member:
+            return self._rules[1]
+
+        # With a lower quorum, the operator has chosen to let both sides of a partition work.
+        quorum = self._coordinator.quorum
+        has_one_master = self._coordinator.topology is not Topology.MESH or not quorum.is_low
+        return has_one_master and len(quorum.voters) >= VOTERS_MIN
+
+    def follow(self, name: str) -> None:
+        """Note that a host, or its record in the table, may have changed."""
+        record = self._table.stored.get(("host", "", name))
+        address = self._addresses.get(name)
+        is_revoked = isinstance(record, HostRecord) and record.is_revoked and address is not None
+        if is_revoked != (name in self._refused):
+            self._refused ^= {name}
+            self._has_changed_hosts = True
+            self._configure()
+
+        # A host whose agent is stopped sends no heartbeat from which a new agent could learn it.
+        stored = record.probe_secret if isinstance(record, HostRecord) else ""
+        is_peer = address is not None and address is not self._addresses.local
+        secret = (address.secret or stored) if address is not None and is_peer else ""
+        if secret != self._secrets.get(name, ""):
+            self._secrets[name] = secret
+            self._has_changed_hosts = True
+
+    def tick(self, silent: tuple[str, ...]) -> None:
+        """Update the guard, given the directors whose guards do not answer it."""
+        now_s = self._clock.now
+        contacts = filter(self._is_in_contact, self._addresses.of(self._addresses.set_of(silent)))
+        since_s = self._blocked_since_s
+        self._blocked_since_s = {each.name: since_s.get(each.name, now_s) for each in contacts}
+
+        # This is not `has_quorum`, which a single director has in NATS mode.
+        voters = self._coordinator.quorum.voters
+        present = self._coordinator.membership.present | self._addresses.local.as_set
+        if 2 * present.count_in(voters) > len(voters):
+            self._has_had_majority = True
+        elif self._has_had_majority:
+            self.regained_s = now_s
+        self._configure()
+
+    def handle_call(self, call: Call) -> bool:
+        """Handle the master's request for a promise; return False for any other call."""
+        if call.action != "promise":
+            return False
+        if call.argument in self._refused:
+            self._outbox.emit(RunLocal(call.call_id, "promise", "", call.argument))
+        else:
+            text = "the revocation has not arrived yet"
+            self._coordinator.calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
+        return True
+
+    def _is_in_contact(self, director: Address) -> bool:
+        """Return whether the bus works directly, and in both directions."""
+        is_recent = self._clock.now < director.liveness.received_s + 3 * self._limits.tick_period_s
+        is_direct = director.liveness.relay is None
+        is_mutual = self._addresses.local not in director.report.unreachable
+        is_running = director.state is AddressState.RUNNING and self._coordinator.has_working_master
+        return is_running and is_recent and is_direct and is_mutual
+
+    def _configure(self) -> None:
+        coordinator = self._coordinator
+        local = self._addresses.local
+        is_member = coordinator.directors.is_member
+
+        # Until a new agent has loaded the table, the guard knows more about the revocations.
+        if not is_member and ClusterRecord().key not in self._table.stored:
+            return
+        if not self.is_enabled:
+            if self._sent is None or self._sent.config.needed != 0:
+                self._emit(ConfigurePermits(PermitConfig(local.name, self.permit_s)))
+            return
+
+        # In a mesh every host is a director, but only the voters count.
+        voters = coordinator.membership.directors if is_member else coordinator.quorum.voters
+        directors = self._addresses.of(voters - local.as_set)
+        oldest_s = self._clock.now - BLOCKED_AFTER_TIMEOUTS * self._limits.inactivity_s
+        secrets, refused = self._hosts()
+        config = PermitConfig(
+            local.name,
+            self.permit_s,
+            needed=None if is_member else needed_of(len(voters)),
+            is_voter=not is_member and local in voters,
+            directors=tuple(each.name for each in directors),
+            blocked=tuple(name for name, at_s in self._blocked_since_s.items() if at_s <= oldest_s),
+            secrets={} if is_member else secrets,
+            refused=refused,
+        )
+
+        machines = ((each.name, coordinator.machine_of(each)) for each in directors)
+        reported = tuple((name, each.ip, each.port) for name, each in machines if each and each.ip)
+        self._emit(ConfigurePermits(config, reported, coordinator.has_working_master))
+
+    def _hosts(self) -> tuple[Mapping[str, str], tuple[str, ...]]:
+        """Return the secrets and the refused hosts, without a copy at each tick."""
+        sent = self._sent
+        if sent is not None and sent.config.needed != 0 and not self._has_changed_hosts:
+            return sent.config.secrets, sent.config.refused
+        self._has_changed_hosts = False
+        secrets = {name: each for name, each in self._secrets.items() if each}
+        return secrets, tuple(sorted(self._refused))
+
+    def _emit(self, output: ConfigurePermits) -> None:
+        if output != self._sent:
+            self._sent = output
+            self._outbox.emit(output)

@@ -1,0 +1,40 @@
+"""Keeps the suspended copy of a program and its replacement from ever working at the same time.
+
+`core/orchestration/revocations.py` finds out when the permit of a lost host ends.
+"""
+
+from __future__ import annotations
+
+from supvisors.core.protocol.records import RunRecord
+from supvisors.core.reconciler.model import Cluster, LostPermit, Slot, SlotOutcome
+from supvisors.domain.runs import Run
+
+
+def awaited_permit(cluster: Cluster, slot: Slot, run: RunRecord) -> LostPermit | None:
+    """Return the permit with which a lost host may still continue a live run, or None."""
+    permit = cluster.host(run.address).permit
+    if permit is None or cluster.now_s >= permit.end_s or not slot.rule.suspends:
+        return None
+
+    resume = slot.desired.resume
+    is_confirmed_off = resume.address == run.address and resume.timestamp > permit.lost_at > 0
+    return None if is_confirmed_off else permit
+
+
+def is_suspended_old_copy(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a host has come back with the suspended copy that a master has replaced."""
+    reported = slot.reported(run)
+    return run.is_replaced and reported is not None and reported.suspended_ns > 0
+
+
+def must_not_continue(outcome: SlotOutcome, host: str, reported: Run) -> bool:
+    """Return whether a run on a host that is back keeps that host from getting a permit."""
+    slot = outcome.slot
+    if not reported.is_alive or not (slot.rule.suspends or reported.suspended_ns):
+        return False
+
+    run = slot.active_run
+    is_assigned = run is not None and run.address == host and slot.reported(run) == reported
+
+    # Its colocated application may work elsewhere, although this program has no replacement yet.
+    return not is_assigned or len(slot.live_runs) > 1 or outcome.status.is_ending

@@ -1,0 +1,48 @@
+"""The values that the cluster and a host's permit guard exchange; see docs/internals/permits.md.
+
+The plugin imports this module, so it may depend on the standard library only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+#: A permit lasts for this share of the inactivity timeout.
+PERMIT_SHARE: Final = 0.7
+#: The kernel suspends the programs at this multiple of the permit if the guard has not done so.
+BACKSTOP_FACTOR: Final = 1.05
+#: The master waits for this multiple of the permit, because clocks drift and a signal takes time.
+PERMIT_MARGIN: Final = 1.1
+
+
+@dataclass(frozen=True)
+class PermitConfig:
+    """What an agent tells the guard of its host. It stays valid while the agent is down.
+
+    Attributes:
+        name: of this host.
+        permit_s: for how long an acknowledgement counts, from when it was asked for.
+        needed: how many voters must acknowledge a host, or 0 if the cluster uses no permits. It is
+            None on a member, which learns it from the acknowledgements.
+        is_voter: this host acknowledges other hosts, and itself.
+        directors: the other hosts that this one asks.
+        blocked: those whose agents are in contact although their guards do not answer.
+        secrets: by host, the key of its requests.
+        refused: the hosts whose permits the master has revoked.
+    """
+
+    name: str = ""
+    permit_s: float = 1.0
+    needed: int | None = 0
+    is_voter: bool = False
+    directors: tuple[str, ...] = ()
+    blocked: tuple[str, ...] = ()
+    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
+    refused: tuple[str, ...] = ()
+
+
+def needed_of(voter_count: int) -> int:
+    """Return the fewest voters without which the others cannot form a majority."""
+    return voter_count - voter_count // 2

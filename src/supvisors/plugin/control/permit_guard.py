@@ -1,0 +1,236 @@
+"""Starts the guard of `supervision/permits/guard.py`, and tells it which processes to guard."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import secrets
+import signal
+import socket
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from typing import Any, Final
+
+from supervisor.options import ServerOptions
+
+import supvisors
+from supvisors.plugin.guard import Guard
+from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
+from supvisors.supervision.permits.guard import Descriptor
+from supvisors.supervision.permits.issuer import FAREWELL_S
+
+#: A guard that keeps failing is started again at most this often.
+RESPAWN_SPACING_S: Final = 1.0
+_SHARED_MEMORY: Final = "/dev/shm"
+_PROGRAM: Final = (
+    "import sys; sys.path.append(sys.argv.pop()); "
+    "from supvisors.supervision.permits.guard import main; main()"
+)
+
+
+class _Watcher(ReadDispatcher):
+    """Calls a function in supervisord's loop when a socket is readable."""
+
+    def __init__(self, is_wanted: Callable[[], bool], on_readable: Callable[[], None]) -> None:
+        self._is_wanted = is_wanted
+        self._on_readable = on_readable
+
+    def readable(self) -> bool:
+        return self._is_wanted()
+
+    def handle_read_event(self) -> None:
+        self._on_readable()
+
+    def handle_error(self) -> None:
+        """Do nothing, because `Guard` has already caught and logged the exception."""
+
+
+class PermitGuard:
+    """The permit guard of one supervisord, across its reloads.
+
+    The guard starts when the agent first connects to it, so a host without `failover` has none.
+
+    Args:
+        on_change: called with True when the host's permit has expired, and False when it is back.
+
+    Attributes:
+        address: of the abstract Unix socket for the agent, or '' if it could not be created.
+    """
+
+    def __init__(self, guard: Guard, on_change: Callable[[bool], None]) -> None:
+        self.address = ""
+        self._guard = guard
+        self._on_change = on_change
+        self._options: ServerOptions  # set by `begin`
+        self._socket_map: SocketMap = {}
+        self._arguments: list[str] = []
+        self._listener: socket.socket | None = None
+        self._inherited: dict[Descriptor, int] = {}
+        self._link: socket.socket | None = None
+        self._pid = 0
+        self._is_needed = False
+        self._has_reported = False
+        self._spawned_s = -RESPAWN_SPACING_S
+        self._wanted: dict[str, Any] = {}
+        self._is_sent = False
+
+    def begin(self, options: ServerOptions, state_dir: str, agent_uid: int) -> None:
+        """Join the loop of a supervisord that starts or reloads."""
+        self._options = options
+        self._socket_map = options.get_socket_map()
+        self._arguments = [state_dir, str(agent_uid)]
+        if self._listener is None:
+            self._listener = self._listen()
+        self._watch(self._listener, lambda: not self._is_needed, self._spawn)
+        if self._link is not None:
+            self._adopt(self._link)
+
+    def _listen(self) -> socket.socket:
+        # The writing end is never used. It closes when supervisord dies, which is its purpose.
+        lifeline, _ = os.pipe()
+        listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        address = f"supvisors-permits-{secrets.token_hex(16)}"
+        listener.bind(f"\0{address}")
+        listener.listen()
+        self._inherited = {
+            Descriptor.LISTENER: listener.fileno(),
+            Descriptor.LIFELINE: lifeline,
+            Descriptor.MEMORY: _file_in_memory(),
+        }
+        self.address = address
+        return listener
+
+    def _watch(
+        self, sock: socket.socket, is_wanted: Callable[[], bool], on_readable: Callable[[], None]
+    ) -> None:
+        self._socket_map[sock.fileno()] = _Watcher(is_wanted, self._guard.wrap(on_readable, None))
+
+    def _unwatch(self, sock: socket.socket) -> None:
+        if self._socket_map.pop(sock.fileno(), None) is not None:
+            with suppress(KeyError):  # the loop has not polled it yet
+                self._options.poller.unregister_readable(sock.fileno())
+
+    def end(self, *, is_last: bool) -> None:
+        """Leave supervisord's loop. If it exits, wait until the guard has taken its leave."""
+        for sock in filter(None, (self._listener, self._link)):
+            self._unwatch(sock)
+        if not is_last or self._link is None:
+            return
+
+        self.send({**self._wanted, "programs": [], "is_last": True})
+        self._link.settimeout(2 * FAREWELL_S)
+        with suppress(OSError):
+            while self._link.recv(16):
+                pass
+            os.waitpid(self._pid, 0)
+
+    def send(self, wanted: dict[str, Any]) -> None:
+        """Replace the guard's list of programs; see `Suspension._wanted`."""
+        self._wanted = wanted
+        self._is_sent = False
+        self.poll()
+
+    def poll(self) -> None:
+        """Replace a guard that has exited, and repeat a message that it could not take yet."""
+        is_due = time.monotonic() >= self._spawned_s + RESPAWN_SPACING_S
+        if self._link is None and self._is_needed and is_due:
+            self._spawn()
+        if self._link is not None and not self._is_sent:
+            with suppress(OSError):
+                self._link.send(json.dumps(self._wanted).encode(), socket.MSG_DONTWAIT)
+                self._is_sent = True
+
+    def _spawn(self) -> None:
+        assert self._listener is not None, "the guard is needed only after `begin`"
+        self._unwatch(self._listener)
+        if self._link is not None:
+            return  # the guard has outlived a reload, and accepts the connection itself
+        self._is_needed = True
+        self._spawned_s = time.monotonic()
+
+        ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        try:
+            self._pid = _spawn(
+                self._arguments, {Descriptor.PLUGIN: theirs.fileno(), **self._inherited}
+            )
+        except OSError as error:
+            ours.close()
+            self._guard.log(
+                "error",
+                f"cannot start the permit guard ({error}), so this host acknowledges no other, and "
+                "its programs may stay suspended. Hint: check the limits on processes and files",
+            )
+            return
+        finally:
+            theirs.close()
+
+        self._link = ours
+        self._is_sent = False
+        self._adopt(ours)
+        self.poll()
+
+    def _adopt(self, link: socket.socket) -> None:
+        self._options.pidhistory[self._pid] = self
+        self._watch(link, lambda: True, self._read)
+
+    def _read(self) -> None:
+        if self._link is None:
+            return
+        try:
+            data = self._link.recv(16, socket.MSG_DONTWAIT)
+        except BlockingIOError:
+            return
+        except OSError:
+            data = b""
+        if data:
+            self._has_reported = True
+            self._on_change(json.loads(data))
+            return
+
+        self._unwatch(self._link)
+        self._link.close()
+        self._link = None
+        self._guard.log(
+            "warn",
+            f"the permit guard (pid {self._pid}) was killed or did not run in time, so the kernel "
+            "has suspended its programs until the next guard has a permit. Hint: do not signal "
+            "that process, and check the host's load and free memory",
+        )
+        if self._has_reported:  # a guard that cannot start at all has suspended nothing
+            self._on_change(True)
+        self.poll()
+
+    def finish(self, _pid: int, _status: int) -> None:
+        """Do nothing. Supervisor calls this for the children in its `pidhistory`."""
+
+
+def _file_in_memory() -> int:
+    """Return the descriptor of a file without a name. Some builds of Python lack `memfd_create`."""
+    directory = _SHARED_MEMORY if os.access(_SHARED_MEMORY, os.W_OK) else None
+    with tempfile.TemporaryFile(dir=directory) as file:
+        return os.dup(file.fileno())
+
+
+def _spawn(arguments: list[str], descriptors: dict[Descriptor, int]) -> int:
+    root = os.path.dirname(os.path.dirname(supvisors.__file__))
+    with ExitStack() as stack:
+        # One of ours may have the number that another one must get.
+        actions = []
+        for target, source in descriptors.items():
+            copy = fcntl.fcntl(source, fcntl.F_DUPFD_CLOEXEC, max(Descriptor) + 1)
+            stack.callback(os.close, copy)
+            actions.append((os.POSIX_SPAWN_DUP2, copy, target))
+
+        return os.posix_spawn(
+            sys.executable,
+            [sys.executable, "-ISBc", _PROGRAM, *arguments, root],
+            os.environ,
+            file_actions=[*actions, (os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)],
+            setpgroup=0,
+            # A service manager may send SIGTERM to all processes, and the programs stop later.
+            setsigmask=signal.valid_signals(),
+        )

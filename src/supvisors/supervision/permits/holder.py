@@ -1,0 +1,164 @@
+"""Decides from the directors' acknowledgements whether this host may run its programs.
+
+A host has a permit while the voters that have not acknowledged it recently are too few to form a
+majority. Only a majority can replace its programs, so no election affects the permit.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from supvisors.domain.permits import PermitConfig
+from supvisors.supervision.permits.messages import Answer, Request
+
+#: A host asks each director this often within one permit, so a few lost datagrams do no harm.
+REQUESTS_PER_PERMIT: Final = 7
+
+
+class PermitHolder:
+    """The asking side of a permit guard. Times are on the clock of `fence_guard.now_s`.
+
+    Attributes:
+        is_armed: the host has had a permit, which shows that the exchange works. Until then nothing
+            is suspended, because a firewall would otherwise stop every program.
+        exempt: the directors that count as acknowledging, because only their guards are silent.
+    """
+
+    def __init__(self) -> None:
+        self.is_armed = False
+        self.exempt: set[str] = set()
+        self._config = PermitConfig()
+        self._needed = 0
+        self._renewed_s = -math.inf
+        self._next_request_s = 0.0
+        #: By director: its last acknowledgement, and when it last answered at all or was added.
+        self._acknowledgements: dict[str, Answer] = {}
+        self._answered_s: dict[str, float] = {}
+        #: The directors that have left a standing permit, and since when the host has needed one.
+        self._standing: set[str] = set()
+        self._standing_since_s: float | None = None
+        self._shutdown_end_s = math.inf
+
+    @property
+    def needs_permit(self) -> bool:
+        """Whether the cluster may use permits. A member assumes that until a director answers."""
+        is_unknown = self._config.needed is None and not self._acknowledgements
+        return is_unknown or self._needed > 0
+
+    @property
+    def has_standing_permit(self) -> bool:
+        return bool(self._standing)
+
+    def configure(self, config: PermitConfig, now_s: float) -> None:
+        if config.directors != self._config.directors:
+            self._next_request_s = now_s
+        self._config = config
+        names = set(config.directors)
+        self._answered_s = {name: self._answered_s.get(name, now_s) for name in config.directors}
+        self._acknowledgements = {n: a for n, a in self._acknowledgements.items() if n in names}
+        self._standing &= names
+        self.exempt = (self.exempt & names) | set(config.blocked).intersection(self.silent(now_s))
+        self._evaluate(now_s)
+
+    def shut_down(self, stop_s: float, now_s: float) -> None:
+        """Limit a standing permit to the time that this host's shutdown can take."""
+        if self._shutdown_end_s == math.inf:
+            self._shutdown_end_s = now_s + stop_s
+            self._next_request_s = now_s
+
+    def silent(self, now_s: float) -> list[str]:
+        """Return the directors whose guards have missed several requests."""
+        oldest_s = now_s - self._config.permit_s / 2
+        return [name for name, answered_s in self._answered_s.items() if answered_s < oldest_s]
+
+    # --- the exchange ----------------------------------------------------------------------
+
+    @property
+    def next_request_s(self) -> float:
+        return self._next_request_s if self._config.directors else math.inf
+
+    def ask_soon(self) -> None:
+        self._next_request_s = 0.0
+
+    def requests(self, now_s: float, *, is_last: bool = False) -> list[Request]:
+        """Return the requests that are due. After the last ones, no director waits for us."""
+        if now_s < self._next_request_s and not is_last:
+            return []
+        self._next_request_s = now_s + self._config.permit_s / REQUESTS_PER_PERMIT
+        self._evaluate(now_s)
+
+        is_wanted = self._standing_since_s is not None and not is_last
+        standing_s = max(0.0, self._shutdown_end_s - now_s) if is_wanted else 0.0
+        return [
+            Request(self._config.name, name, now_s, standing_s, is_last or self._is_leaving(name))
+            for name in self._config.directors
+        ]
+
+    def receive(self, answer: Answer, now_s: float) -> None:
+        name = answer.director
+        if name not in self._answered_s or answer.sent_s > now_s:
+            return
+        self._answered_s[name] = max(self._answered_s[name], answer.sent_s)
+        self.exempt.discard(name)
+
+        last = self._acknowledgements.get(name)
+        if answer.is_acknowledged and (last is None or last.sent_s < answer.sent_s):
+            # It exits as soon as it knows whether this host needs a standing permit.
+            if answer.is_leaving and not self._is_leaving(name):
+                self.ask_soon()
+            self._acknowledgements[name] = answer
+
+            # An earlier one may have been withdrawn by a request that was sent since.
+            since_s = self._standing_since_s
+            if answer.is_standing and since_s is not None and answer.sent_s >= since_s:
+                self._standing.add(name)
+        self._evaluate(now_s)
+
+    def _is_leaving(self, name: str) -> bool:
+        return name in self._acknowledgements and self._acknowledgements[name].is_leaving
+
+    # --- the permit ------------------------------------------------------------------------
+
+    def expires_s(self) -> float:
+        """Return when the programs must be suspended, which is infinite if they never must."""
+        return self._renewed_s + self._config.permit_s if self.is_armed else math.inf
+
+    def _evaluate(self, now_s: float) -> None:
+        oldest_s = now_s - self._config.permit_s
+        recent = [each for each in self._acknowledgements.values() if each.sent_s > oldest_s]
+
+        # The other directors may know of a change of the voters that a stopped agent has missed.
+        counts = [each.needed for each in recent]
+        if self._config.needed is not None:
+            counts.append(self._config.needed)
+        self._needed = max(counts, default=self._needed)
+        if not self._needed:
+            self.is_armed = False
+            return
+
+        self._follow_shutdowns(recent, now_s)
+        times_s = {name: each.sent_s for name, each in self._acknowledgements.items()}
+        for name in self._standing:
+            times_s[name] = max(times_s[name], self._shutdown_end_s)
+        times_s |= dict.fromkeys(self._always_acknowledging(), math.inf)
+
+        latest_s = sorted(times_s.values(), reverse=True)
+        self._renewed_s = latest_s[self._needed - 1] if len(latest_s) >= self._needed else -math.inf
+        self.is_armed |= self._renewed_s > oldest_s
+
+    def _always_acknowledging(self) -> set[str]:
+        return self.exempt | {self._config.name} if self._config.is_voter else self.exempt
+
+    def _follow_shutdowns(self, recent: list[Answer], now_s: float) -> None:
+        """Ask for a standing permit if an orderly shutdown would leave too few directors."""
+        staying = {each.director for each in recent if not each.is_leaving}
+        is_enough = len(staying | self._always_acknowledging()) >= self._needed
+        is_offered = any(each.is_leaving for each in recent)
+
+        if is_enough or not (is_offered or self._standing):
+            self._standing.clear()
+            self._standing_since_s = None
+        elif self._standing_since_s is None:
+            self._standing_since_s = now_s
+            self.ask_soon()
