@@ -63,3 +63,12 @@ for mutant in SENDS_BEFORE_COMMIT ACCEPTS_OLD_COMMAND CONFIRMS_BY_VALUE SHORTENS
     LENGTHENS_LAST; do
     check "assertion violated" -DCHANGES=5 -DMUTANT_$mutant
 done
+
+model=$models/revocations.pml
+for bounds in -DVOTERS=2 -DVOTERS=3 -DVOTERS=4 "-DVOTERS=3 -DMEMBER"; do
+    check "errors: 0" $bounds
+done
+for mutant in NEEDS_ONE_LESS DOES_NOT_WAIT FORGETS_REVOCATION RESTORES_BEFORE_KILL KEEPS_OLD_PROMISES \
+    FORGETS_STANDING_PERMIT CLEARS_STANDING_PERMIT_AT_CONTACT; do
+    check "assertion violated" -DVOTERS=3 -DMUTANT_$mutant
+done

@@ -41,6 +41,7 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.outputs import (
     AppendRecord,
+    ConfigurePermits,
     CutLink,
     DirectorsChanged,
     EventGap,
@@ -79,9 +80,11 @@ from supvisors.core.protocol.records import NO_STORED_RULES, DesiredState, Direc
 from supvisors.core.rulebook import RuleBook, RulesParser, RulesRestorer
 from supvisors.domain.model import HealthState, ProcessInfo, Topology
 from supvisors.journal.recall import EventRing
+from supvisors.supervision.permits.issuer import StandingPermit
 from tests.support.bus.memory_bus import MemoryTransport
 from tests.support.checker.history import Configuration, Ending, FaultKind, History
 from tests.support.sim.invariant import InvariantError
+from tests.support.sim.permits import Guard, Guards
 from tests.support.sim.recorder import HostRecorder
 from tests.support.sim.releases import DeployingSupervisord, Files, restore_rules
 from tests.support.sim.scheduler import Action, Scheduler
@@ -101,6 +104,8 @@ JOURNAL_EVENTS: Final = 100_000
 #: The most wake-ups that a core may request for the same instant.
 WAKES_MAX: Final = 20
 #: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
+#: For how long a host that shuts down may need a standing permit.
+SHUTDOWN_S: Final = 15.0
 EXIT_WAITS: Final = 20
 #: As in `agent/agent.py`.
 ROLE_RESTART_DELAY_S: Final = 1.0
@@ -278,6 +283,7 @@ class Agent:
                 is_batched=True,
                 topology=setting.topology,
                 core=setting.core,
+                has_guard=host.guard is not None,
                 labels=setting.workload.labels.get(host.address, ()),
                 consoles=host.cluster
                 or [name for name in setting.addresses if name not in setting.directors],
@@ -396,6 +402,8 @@ class Agent:
                 self.bus.send_name_message(address, name_message)
             case ProbeHolders(holders):
                 self.probed_holders = holders
+            case ConfigurePermits(config) if self.host.guard is not None:
+                self.host.guard.configure(config)
             case RosterChanged(entries):
                 self.host.roster = entries
                 for entry in entries:
@@ -537,7 +545,10 @@ class Agent:
     def tick(self) -> None:
         """Send a heartbeat, and schedule the next one."""
         ms = self.host.wall_ns // 1_000_000
-        self.handle_input(LocalTick(self.host.address, ms, ms, machine=self.host.machine))
+        host = self.host
+        silent = host.guard.silent if host.guard is not None else ()
+        tick = LocalTick(host.address, ms, ms, machine=host.machine, silent_guards=silent)
+        self.handle_input(tick)
         self.later(self.host.setting.limits.tick_period_s, self.tick)
 
     def leave(self, *, with_supervisord: bool = False) -> None:
@@ -609,6 +620,10 @@ class Host:
         self.truth: list[TapRecord] = []
         self.states: list[tuple[float, dict[Key, tuple[ProcessInfo, HealthState]]]] = []
         self.plugin_files = PluginFiles()
+        #: The network of the permit guards, which a world sets if its rules need them.
+        self.guards: Guards | None = None
+        self.guard: Guard | None = None
+        self.standing_permits: dict[str, StandingPermit] = {}
         self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
         self.disk = Disk(scheduler)
@@ -732,6 +747,8 @@ class Host:
             )
         )
         self.supervisord = incarnation[0]
+        if self.guards is not None:
+            self.guard = Guard(self, self.supervisord, self.guards)
         self.supervisord.finish()
         self._record_states(self.supervisord)
         self._cursor = None
@@ -790,6 +807,8 @@ class Host:
         supervisord = self.supervisord
         if supervisord is not None and not supervisord.leaving and not supervisord.is_dead:
             self.recorder.agent_down()
+            if self.guard is not None and mode == "shutdown":
+                self.guard.shut_down(SHUTDOWN_S)
             supervisord.leave(mode)
             self._stop_rest(supervisord, mode, spare_agent)
 
@@ -839,6 +858,12 @@ class Host:
             return
         if output.action == "check_director":
             agent.later(LINK_S, lambda: agent.handle_input(LocalResult(output.call_id)))
+            return
+        if output.action == "promise":
+            assert self.guard is not None, "the master asks only the hosts that have a guard"
+            ago = self.guard.promise(output.argument)
+            promise = LocalResult(output.call_id, "" if ago else "FAILED", result=ago)
+            agent.later(LINK_S, lambda: agent.handle_input(promise))
             return
         incarnation = self.supervisord
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core import PeerLimits
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import ApplicationRule, Failover, ProcessRule, RunningFailureStrategy, Topology
 from tests.support.checker.history import Ending
 from tests.support.sim.faults import NAMES, Fault, Plan
 from tests.support.sim.runs import run_world
@@ -30,6 +30,7 @@ def cluster(
     seed: int = 1,
     is_fast: bool = False,
     self_fence_s: int = 0,
+    has_failover: bool = False,
 ) -> World:
     """Return a cluster whose first master is alpha, and in which a program starts on `host`.
 
@@ -46,11 +47,13 @@ def cluster(
         addresses=(host, *(name for name in reversed(names) if name != host)),
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
         self_fence=(self_fence_s or SELF_FENCE_S[topology]) if is_fenced else 0,
+        has_failover=has_failover,
     )
+    failover = Failover.SPREAD if has_failover else None
     workload = Workload(
         programs={("shop", "db"): Program(autorestart="always", stop_time_s=(9.0, 9.0))},
         process_rules={"shop:db": rule},
-        application_rules={"shop": ApplicationRule(1)},
+        application_rules={"shop": ApplicationRule(1, failover=failover)},
     )
     if topology is MESH:
         return World(plan, workload, seed=seed)

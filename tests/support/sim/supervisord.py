@@ -128,6 +128,7 @@ class Supervisord:
         for namespec, run in orphans.items():
             self.runs.adopt(namespec, run)
         self._updates = 0
+        self._suspended: set[Key] = set()
         self._is_watching_permit = False
         #: The programs that this supervisord has given a new guard, even if it has adopted them.
         self._guarded_again: set[str] = set()
@@ -334,6 +335,23 @@ class Supervisord:
             self._watch_permit()
             self._publish_reports()
 
+    def follow_permit(self, has_expired: bool) -> None:
+        """Record that the permit guard has suspended or continued the programs."""
+        self.runs.conditions.lacks_permit = has_expired
+        for key, info in self.tap.known.items():
+            name = ":".join(key)
+            is_suspended = has_expired and bool(info.pid) and self.runs.instruction(name).suspends
+            if is_suspended != self._is_suspended(key):
+                self.runs.set_suspended(name, is_suspended=is_suspended)
+            if is_suspended:
+                self._suspended.add(key)
+            else:
+                self._suspended.discard(key)
+        self._publish_reports()
+
+    def _is_suspended(self, key: Key) -> bool:
+        return key in self._suspended
+
     def instruct(self, instructions: Instructions) -> None:
         """Apply the agent's instructions, and confirm the beginning or the end of a pause."""
         previous = self.runs.conditions.instructions
@@ -480,6 +498,9 @@ class Supervisord:
 
     def _schedule_stopped(self, key: Key) -> None:
         delay_s = self._rng.uniform(*self._workload.program(key).stop_time_s)
+        if self._is_suspended(key):  # it is killed
+            self._suspended.discard(key)
+            delay_s = 0.01
         self._later(key, delay_s, partial(self._stopped, key))
 
     def _stopped(self, key: Key) -> None:
@@ -667,7 +688,15 @@ class Supervisord:
         change_count = program.change_count
 
         def due() -> None:
-            if self._programs.get(key) is program and program.change_count == change_count:
+            if self._programs.get(key) is not program or program.change_count != change_count:
+                return
+
+            # A suspended process does nothing, and no new one is spawned without a permit.
+            info = self.tap.known[key]
+            is_held = not info.pid and self.runs.conditions.forbids_spawn(":".join(key))
+            if is_held or (self._is_suspended(key) and info.state is not S.STOPPING):
+                self._schedule(PERMIT_POLL_S, due)
+            else:
                 action()
 
         self._schedule(delay_s, due)

@@ -41,6 +41,7 @@ from tests.support.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.support.sim.network_conditions import NetworkConditions
 from tests.support.sim.operators import Operators
 from tests.support.sim.placements import give_nodes
+from tests.support.sim.permits import Guards
 from tests.support.sim.published import PublishedCheck
 from tests.support.sim.recovery import breakdown, outage, permanent_breakdowns
 from tests.support.sim.scheduler import Action, Scheduler
@@ -153,6 +154,10 @@ class World:
             self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self, self.history)
             self.hosts[name].secret = "secret"
             self.history.clock_offsets.append((0.0, self.hosts[name].skew_s))
+        self.guards = Guards(self.hosts, self.conditions.is_cut)
+        if any(rule.suspends for rule in workload.process_rules.values()):
+            for host in self.hosts.values():
+                host.guards = self.guards
         self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
         self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
         self._checks = Checks(seed, self.scheduler, self.hosts, self.workload)

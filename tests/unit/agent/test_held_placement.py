@@ -79,11 +79,11 @@ def test_a_new_placement_applies_only_after_the_success(
     assert getattr(update.after_success(), field) == new
 
 
-def test_removing_the_floating_address_keeps_its_fencing_until_the_success() -> None:
-    together = {"failover": "together"}
-    update = Update({"": {**together, "floating_address": "192.0.2.50"}}, {"": together})
-    assert update.during().self_fence > 0
-    assert update.after_success().self_fence == 0
+@pytest.mark.parametrize("section", ["", "web"])
+def test_a_program_is_suspended_until_the_success_of_the_update_that_ends_that(section: str) -> None:
+    update = Update({}, {section: {"self_fence": "0"}})
+    assert update.during().suspends
+    assert not update.after_success().suspends
 
 
 def test_other_options_and_those_of_a_new_program_apply_at_once() -> None:

@@ -95,6 +95,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "stall": "",
                 "ended": [],
                 "crashed_pids": [],
+                "silent_guards": [],
             },
         ),
         (

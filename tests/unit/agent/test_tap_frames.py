@@ -107,6 +107,7 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
             "http_port": 9001,
             "directory": "/srv",
         },
+        "permit_socket": "supvisors-permits-0a",
     }
     hello = decode_stream(plugin.frame({"type": "hello", **content}))
     assert isinstance(hello, HelloFrame)

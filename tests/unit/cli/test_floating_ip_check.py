@@ -17,6 +17,7 @@ from tests.support.cli.harness import BASE, write
 XML = '<root><application name="shop">{}</application></root>'
 TOGETHER = "<failover>together</failover>"
 FENCE = "<self_fence>auto</self_fence>"
+UNFENCED = f"{TOGETHER}<self_fence>0</self_fence>"
 
 
 def suggested(
@@ -41,7 +42,8 @@ def suggested(
     [
         (TOGETHER + FENCE, []),
         (f"<distribution>SINGLE_NODE</distribution>{FENCE}", []),
-        (TOGETHER, [FENCE]),
+        (TOGETHER, []),
+        (UNFENCED, [FENCE]),
         (f"<failover>spread</failover>{FENCE}", [TOGETHER]),
         (None, [FENCE, TOGETHER]),
     ],
@@ -55,12 +57,12 @@ def test_warns_if_the_address_is_alone_in_its_group(tmp_path: Path) -> None:
 
 
 def test_program_is_recognised_with_a_path_and_a_wrapper(tmp_path: Path) -> None:
-    assert suggested(tmp_path, TOGETHER, "nice /opt/bin/supvisors-ip") == [FENCE]
-    assert suggested(tmp_path, TOGETHER, "tail supvisors-ip.log") == []
+    assert suggested(tmp_path, UNFENCED, "nice /opt/bin/supvisors-ip") == [FENCE]
+    assert suggested(tmp_path, UNFENCED, "tail supvisors-ip.log") == []
 
 
 @pytest.mark.parametrize("rule", ["", None])
 def test_stored_rules_override_an_outdated_file(tmp_path: Path, rule: str | None) -> None:
-    data = base64.b64encode(zlib.compress(XML.format(TOGETHER).encode())).decode()
+    data = base64.b64encode(zlib.compress(XML.format(UNFENCED).encode())).decode()
     StateFile(str(tmp_path / "state"), RULES).save((RulesRecord(1, data),))
     assert suggested(tmp_path, rule) == [FENCE]

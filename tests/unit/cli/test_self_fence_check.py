@@ -28,7 +28,7 @@ RULES = """<root><application name="db">
         ("auto", 3, "tick_period = 2", False, ""),
         ("auto", 2, "", False, "Set quorum = 2"),
         ("auto", 3, "", True, "Set autostart = false"),
-        (-1, 3, "", False, "Use auto or a whole number"),
+        (-1, 3, "", False, "Use suspend, auto or a whole number"),
         (16, 3, "quorum = 1", False, "the quorum is 1 of 3 directors"),
         (16, 2, "", False, "Set quorum = 2"),
         (16, 2, "quorum = 2", False, ""),

@@ -98,7 +98,7 @@ def test_a_program_without_a_group_is_an_application(tmp_path: Path) -> None:
     )
     assert read(tmp_path, text).processes == {"web": ("w.00", "w.01", "floating_address")}
     rules = from_options(tmp_path, text)
-    assert rules.application("web").self_fence == rules.auto_fence_s
+    assert rules.process("web", "floating_address").suspends
     assert rules.process("web", "w.07").readiness is not None
     assert rules.process("web", "floating_address").readiness is None
     assert not from_options(tmp_path, f"{text}self_fence = 0").application("web").self_fence

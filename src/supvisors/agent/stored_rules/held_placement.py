@@ -48,18 +48,21 @@ def with_stronger_fences(
     """Return the result of `with_previous_placement` without any weaker `self_fence`."""
     fenced = []
     for section in sections:
+        names = existing if section is sections[0] else list(filter(section.matches, existing))
         if section is sections[0]:
             pairs = [(old.application(group).self_fence, new.application(group).self_fence)]
         else:
-            names = filter(section.matches, existing)
             pairs = [
                 (old.process(group, n).self_fence, new.process(group, n).self_fence) for n in names
             ]
 
         # 0 switches the fencing off.
         kept_s = [old_s for old_s, new_s in pairs if old_s and not 0 < new_s <= old_s]
-        if kept_s:
-            option = str(min(kept_s)), section.line
+        ends_suspension = "self_fence" in section.options and any(
+            old.process(group, n).suspends and new.process(group, n).is_unfenced for n in names
+        )
+        if kept_s or ends_suspension:
+            option = str(min(kept_s, default="suspend")), section.line
             section = section._replace(options={**section.options, "self_fence": option})
         fenced.append(section)
     return tuple(each for each in fenced if each.options)

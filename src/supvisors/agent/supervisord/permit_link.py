@@ -82,7 +82,8 @@ class PermitLink:
 
     def configure(self, wanted: ConfigurePermits) -> None:
         self._wanted = wanted
-        if self._task is None and self._hello.permit_socket and wanted.config.needed != 0:
+        has_peers = wanted.config.directors or wanted.config.secrets
+        if self._task is None and self._hello.permit_socket and has_peers:
             self._protected_s = self._loop.time()
             self._task = start_task(self._stay_connected())
         self._look_up(wanted.config.directors)

@@ -14,6 +14,7 @@ from supvisors.core.protocol.outputs import ConfigurePermits, RunLocal
 from supvisors.core.protocol.records import ClusterRecord, HostRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
+from supvisors.core.state.address_set import AddressSet
 from supvisors.domain.model import AddressState, Topology
 from supvisors.domain.permits import PERMIT_SHARE, PermitConfig, needed_of
 
@@ -59,16 +60,25 @@ class Acknowledgements:
     @property
     def is_enabled(self) -> bool:
         """Whether hosts need permits. A member assumes so, because it does not know the voters."""
-        rules = self._processes.rules
-        if rules is not self._rules[0]:
-            self._rules = rules, any(each.has_failover for each in rules.group_rules)
-        if not self._rules[1] or self._coordinator.directors.is_member:
-            return self._rules[1]
+        if not self._may_need_permits or self._coordinator.directors.is_member:
+            return self._may_need_permits
 
         # With a lower quorum, the operator has chosen to let both sides of a partition work.
         quorum = self._coordinator.quorum
         has_one_master = self._coordinator.topology is not Topology.MESH or not quorum.is_low
         return has_one_master and len(quorum.voters) >= VOTERS_MIN
+
+    @property
+    def _may_need_permits(self) -> bool:
+        """Whether the rules and the directors, which members know too, call for permits."""
+        rules = self._processes.rules
+        if rules is not self._rules[0]:
+            self._rules = rules, any(each.has_failover for each in rules.group_rules)
+        return self._rules[1] and len(self._directors) >= VOTERS_MIN
+
+    @property
+    def _directors(self) -> AddressSet:
+        return self._coordinator.quorum.directors
 
     def follow(self, name: str) -> None:
         """Note that a host, or its record in the table, may have changed."""
@@ -131,20 +141,23 @@ class Acknowledgements:
         # Until a new agent has loaded the table, the guard knows more about the revocations.
         if not is_member and ClusterRecord().key not in self._table.stored:
             return
-        if not self.is_enabled:
-            if self._sent is None or self._sent.config.needed != 0:
-                self._emit(ConfigurePermits(PermitConfig(local.name, self.permit_s)))
+
+        # After `cluster recover`, only an answer can tell the members that they need no permit.
+        has_members = self._may_need_permits and coordinator.topology is not Topology.MESH
+        if not (self.is_enabled or has_members):
+            self._has_changed_hosts = True
+            self._emit(ConfigurePermits(PermitConfig(local.name, self.permit_s)))
             return
 
-        # In a mesh every host is a director, but only the voters count.
-        voters = coordinator.membership.directors if is_member else coordinator.quorum.voters
+        voters = self._directors if is_member else coordinator.quorum.voters
+        needed = needed_of(len(voters)) if self.is_enabled else 0
         directors = self._addresses.of(voters - local.as_set)
         oldest_s = self._clock.now - BLOCKED_AFTER_TIMEOUTS * self._limits.inactivity_s
         secrets, refused = self._hosts()
         config = PermitConfig(
             local.name,
             self.permit_s,
-            needed=None if is_member else needed_of(len(voters)),
+            needed=None if is_member else needed,
             is_voter=not is_member and local in voters,
             directors=tuple(each.name for each in directors),
             blocked=tuple(name for name, at_s in self._blocked_since_s.items() if at_s <= oldest_s),
@@ -159,7 +172,7 @@ class Acknowledgements:
     def _hosts(self) -> tuple[Mapping[str, str], tuple[str, ...]]:
         """Return the secrets and the refused hosts, without a copy at each tick."""
         sent = self._sent
-        if sent is not None and sent.config.needed != 0 and not self._has_changed_hosts:
+        if sent is not None and not self._has_changed_hosts:
             return sent.config.secrets, sent.config.refused
         self._has_changed_hosts = False
         secrets = {name: each for name, each in self._secrets.items() if each}

@@ -1,0 +1,114 @@
+"""Under `failover`, a host suspends its programs before they are replaced, and only then.
+
+`Guards.check_one_copy` fails any simulation in which two copies work at the same time.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.core.orchestration.revocations import RECONNECT_WAIT_S
+from supvisors.domain.model import Topology
+from tests.support.checker.history import Ending
+from tests.support.sim.faults import Fault
+from tests.support.sim.runs import run_world
+from tests.support.sim.self_fence import MESH, NATS, STAR, cluster
+from tests.support.sim.world import World
+
+pytestmark = pytest.mark.slow
+FAULT_S = 30.0
+DIRECTORS = ("alpha", "beta", "gamma")
+
+
+def shop(topology: Topology, host: str, *faults: Fault) -> World:
+    """Return a cluster whose master is alpha, and whose program has the default `self_fence`."""
+    return cluster(topology, host, *faults, is_fenced=False, has_failover=True)
+
+
+def hosts_of_runs(world: World) -> list[str]:
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+    return [run.host for run in world.history.runs]
+
+
+@pytest.mark.parametrize(
+    ("topology", "host"), [(MESH, "alpha"), (MESH, "gamma"), (STAR, "delta"), (NATS, "delta")]
+)
+def test_a_host_that_is_cut_off_suspends_its_copy_and_never_continues_it(
+    topology: Topology, host: str
+) -> None:
+    world = shop(topology, host, Fault(FAULT_S, "cut off", (host,), 25.0))
+    assert len(hosts_of_runs(world)) == 2
+
+    old, new = world.history.runs
+    ((where, suspended_s),) = world.guards.suspensions
+    assert (where, old.ending) == (host, Ending.STOPPED_BY_AGENT)
+    assert suspended_s < new.start_s
+    assert old.end_s - old.stopping_s < 1  # its stop would take 9 s
+
+
+@pytest.mark.parametrize("host", ["alpha", "gamma"])
+def test_a_power_cut_costs_no_more_time_than_without_fencing(host: str) -> None:
+    world = shop(MESH, host, Fault(FAULT_S, "lose power", (host,), 25.0))
+    unfenced = cluster(MESH, host, *world.plan.faults, is_fenced=False)
+    assert hosts_of_runs(world) == hosts_of_runs(unfenced)
+    assert world.history.runs[1].start_s < unfenced.history.runs[1].start_s + 0.3
+
+
+@pytest.mark.parametrize(
+    ("topology", "faults"),
+    [
+        (MESH, [("lose power", "alpha")]),
+        (MESH, [("cut", "alpha", "gamma")]),
+        (MESH, [("kill agent", name) for name in DIRECTORS]),
+        (MESH, [("freeze supervisord", "gamma")]),
+        (MESH, [("shut down", "alpha"), ("shut down", "beta")]),
+        (NATS, [("all servers down",)]),
+    ],
+)
+def test_nothing_is_suspended_that_no_majority_can_replace(
+    topology: Topology, faults: list[tuple[str, ...]]
+) -> None:
+    world = shop(topology, "gamma", *(Fault(FAULT_S, k, tuple(who), 25.0) for k, *who in faults))
+    assert hosts_of_runs(world) == ["gamma"]
+    assert not world.guards.suspensions
+
+
+@pytest.mark.parametrize(("late_s", "copies"), [(20.0, 1), (RECONNECT_WAIT_S + 15, 2)])
+def test_after_an_outage_of_the_network_the_master_waits_for_the_last_port(
+    late_s: float, copies: int
+) -> None:
+    outage = Fault(FAULT_S, "cut", ("alpha", "beta"), 20.0)
+    world = shop(MESH, "gamma", outage, Fault(FAULT_S, "cut off", ("gamma",), 20.0 + late_s))
+    assert len(hosts_of_runs(world)) == copies
+    assert [host for host, _ in world.guards.suspensions] == ["gamma"]
+
+
+def test_standbys_that_return_do_not_replace_a_host_with_a_standing_permit() -> None:
+    world = shop(
+        MESH,
+        "gamma",
+        Fault(FAULT_S, "shut down", ("alpha",), 20.0),
+        Fault(FAULT_S + 5, "shut down", ("beta",), 15.0),
+        Fault(FAULT_S + 10, "cut off", ("gamma",), 70.0),
+    )
+    assert hosts_of_runs(world) == ["gamma"]
+    assert not world.guards.suspensions
+    assert not any(host.standing_permits for host in world.hosts.values())
+
+
+def test_after_a_shutdown_of_all_hosts_any_majority_starts_the_program() -> None:
+    standbys = (Fault(FAULT_S, "shut down", (name,), 20.0) for name in ("alpha", "beta"))
+    world = shop(MESH, "gamma", Fault(FAULT_S, "shut down", ("gamma",), 90.0), *standbys)
+    assert len(hosts_of_runs(world)) == 2
+
+    old, new = world.history.runs
+    assert old.end_s - old.stopping_s == pytest.approx(9.0)
+    assert new.start_s < FAULT_S + 90.0
+
+
+def test_a_firewall_that_drops_only_the_acknowledgements_suspends_nothing() -> None:
+    world = shop(MESH, "gamma", Fault(FAULT_S, "lose power", ("alpha",), 25.0))
+    world.guards.blocked.add("beta")
+    assert hosts_of_runs(world) == ["gamma"]
+    assert not world.guards.suspensions
