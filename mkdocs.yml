@@ -123,7 +123,7 @@ nav:
       - Starts and failures in detail: docs/behaviour.md
       - Health checks in detail: docs/check-reference.md
       - Updates in detail: docs/update-reference.md
-      - Self-fencing and pauses in detail: docs/fencing-reference.md
+      - Self-fencing and pauses in detail: docs/pause-reference.md
       - Notifications in detail: docs/hook-reference.md
       - Health status: docs/health-status.md
       - States and the quorum: docs/states.md
@@ -148,6 +148,7 @@ nav:
       - docs/internals/deployments.md
       - docs/internals/semantics.md
       - docs/internals/storage.md
+      - docs/internals/permits.md
       - docs/internals/identity.md
       - docs/internals/agent-protocol.md
       - docs/internals/event-port.md

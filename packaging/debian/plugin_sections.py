@@ -335,9 +335,9 @@ def consequences(sections: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
     fenced = []
     autostarted = []
     for group, programs in _failover_groups(sections).items():
-        default = "auto" if "floating_address" in sections[group] else "0"
-        inherited = sections[group].get("self_fence", default)
-        if any(sections[each].get("self_fence", inherited) != "0" for each in programs):
+        inherited = sections[group].get("self_fence", "suspend")
+        values = {sections[each].get("self_fence", inherited) for each in programs}
+        if values - {"0", "suspend"}:
             fenced.append(f"[{group}]")
         for each in programs:
             autostart = sections[each].get("autostart", "true").lower()
@@ -347,7 +347,7 @@ def consequences(sections: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
     # XML rules can have self_fence too, so the exception is stated even without a name.
     names = f", as in {', '.join(fenced)}," if fenced else ""
     yield (
-        f"programs with self_fence or a floating_address{names} stop on this host within seconds, "
+        f"programs with a self_fence of auto or a number{names} stop on this host within seconds, "
         "unless they are paused. All others keep running."
     )
     if autostarted:

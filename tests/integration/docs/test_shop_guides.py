@@ -85,11 +85,13 @@ def cut_power(reader: Reader) -> None:
 def split_network(reader: Reader) -> None:
     reader.alpha.net.partition(["alpha"], ["beta", "gamma"])
     reader.expect_shop_on("beta")
-    reader.alpha.run("! pgrep -u redis && ! pgrep gunicorn")
+    reader.alpha.run("pgrep -r T -u redis && pgrep -r T gunicorn")
+    reader.alpha.run("! pgrep -r R,S,D -u redis && ! pgrep -r R,S,D gunicorn")
     reader.follow("The network splits")
     reader.follow("What happens when a host is disconnected", reader.alpha)
 
     reader.alpha.net.heal()
+    reader.alpha.wait_for("! pgrep -u redis && ! pgrep gunicorn")
     reader.move_back()
 
 

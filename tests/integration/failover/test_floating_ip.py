@@ -110,6 +110,18 @@ def test_address_outlasts_the_signals_of_a_reload_under_supervisor(host: Host) -
     assert host.lifetimes()
 
 
+def test_address_is_removed_during_a_suspension_and_returns_after_it(host: Host) -> None:
+    process = host.spawn("env", "SUPERVISOR_ENABLED=1", PROGRAM, host.floating)
+    host.wait_announced()
+    process.send_signal(signal.SIGTSTP)
+    wait_for(lambda: not host.lifetimes(), "the address is removed")
+    process.send_signal(signal.SIGCONT)
+    wait_for(host.lifetimes, "the address is back")
+    process.send_signal(signal.SIGTSTP)
+    process.terminate()
+    assert process.wait() == 0
+
+
 def test_address_with_a_prefix_is_neither_a_source_nor_the_primary_address(host: Host) -> None:
     own = f"{host.stem}1"
     process = host.hold(f"{host.floating}/{host.prefix}", "eth0")

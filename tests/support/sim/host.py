@@ -861,8 +861,8 @@ class Host:
             return
         if output.action == "promise":
             assert self.guard is not None, "the master asks only the hosts that have a guard"
-            ago = self.guard.promise(output.argument)
-            promise = LocalResult(output.call_id, "" if ago else "FAILED", result=ago)
+            left = self.guard.promise(output.argument)
+            promise = LocalResult(output.call_id, "" if left else "FAILED", result=left)
             agent.later(LINK_S, lambda: agent.handle_input(promise))
             return
         incarnation = self.supervisord

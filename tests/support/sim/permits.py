@@ -82,8 +82,8 @@ class Guard:
 
     def promise(self, name: str) -> str:
         """Return the result of the action `promise`."""
-        last_s = self._issuer.promise(name)
-        return "" if last_s is None else repr(self._host.monotonic_s - last_s)
+        end_s = self._issuer.promise(name)
+        return "" if end_s is None else repr(end_s - self._host.monotonic_s)
 
     def shut_down(self, stop_s: float) -> None:
         now_s = self._host.monotonic_s

@@ -40,8 +40,8 @@ from tests.support.sim.invariant import InvariantError
 from tests.support.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.support.sim.network_conditions import NetworkConditions
 from tests.support.sim.operators import Operators
-from tests.support.sim.placements import give_nodes
 from tests.support.sim.permits import Guards
+from tests.support.sim.placements import give_nodes
 from tests.support.sim.published import PublishedCheck
 from tests.support.sim.recovery import breakdown, outage, permanent_breakdowns
 from tests.support.sim.scheduler import Action, Scheduler

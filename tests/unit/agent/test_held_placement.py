@@ -80,7 +80,9 @@ def test_a_new_placement_applies_only_after_the_success(
 
 
 @pytest.mark.parametrize("section", ["", "web"])
-def test_a_program_is_suspended_until_the_success_of_the_update_that_ends_that(section: str) -> None:
+def test_a_program_is_suspended_until_the_success_of_the_update_that_ends_that(
+    section: str,
+) -> None:
     update = Update({}, {section: {"self_fence": "0"}})
     assert update.during().suspends
     assert not update.after_success().suspends

@@ -20,6 +20,7 @@ from supvisors.core.protocol.inputs import LocalResult
 from supvisors.core.protocol.outputs import ConfigurePermits, RunLocal
 from supvisors.daemon.tasks import start_task
 from supvisors.domain.notice import Notice
+from supvisors.domain.permits import PERMIT_MARGIN
 from supvisors.supervision.liveness_probe import ProbeEndpoint
 from supvisors.supervision.permits.network import Endpoints
 
@@ -33,7 +34,7 @@ _RISK: Final = "its programs are not suspended if it is cut off, and may then ru
 
 class _Promise(msgspec.Struct, tag="promise"):
     id: str
-    ago: str
+    left: str
 
 
 class GuardStatus(msgspec.Struct, tag="status", frozen=True):
@@ -90,11 +91,12 @@ class PermitLink:
         self._send_config()
 
     def promise(self, call: RunLocal) -> None:
-        """Report how many seconds ago the guard last acknowledged the host `call.argument`."""
+        """Report in how many seconds the last acknowledgement of the host `call.argument` ends."""
         if self._writer is not None:
             self._send({"promise": call.argument, "id": call.call_id})
-        elif self._gone_s is not None:
-            self._loop.call_soon(self._answer, call.call_id, repr(self._loop.time() - self._gone_s))
+        elif self._gone_s is not None and self._wanted is not None:
+            end_s = self._gone_s + PERMIT_MARGIN * self._wanted.config.permit_s
+            self._loop.call_soon(self._answer, call.call_id, repr(end_s - self._loop.time()))
         else:
             self._loop.call_soon(self._answer, call.call_id, "")
 
@@ -161,13 +163,13 @@ class PermitLink:
         with suppress(OSError):
             while (line := await reader.readline()).endswith(b"\n"):
                 match _DECODER.decode(line):
-                    case _Promise(call_id, ago):
-                        self._answer(call_id, ago)
+                    case _Promise(call_id, left):
+                        self._answer(call_id, left)
                     case status:
                         self.status = status
 
-    def _answer(self, call_id: str, ago: str) -> None:
-        self._handle_input(LocalResult(call_id, "" if ago else "FAILED", result=ago))
+    def _answer(self, call_id: str, left: str) -> None:
+        self._handle_input(LocalResult(call_id, "" if left else "FAILED", result=left))
 
     def _send(self, content: dict[str, object]) -> None:
         if self._writer is not None and not self._writer.is_closing():

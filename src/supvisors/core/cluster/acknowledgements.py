@@ -30,7 +30,6 @@ class Acknowledgements:
 
     Attributes:
         has_guard: the local supervisord has a permit guard.
-        permit_s: for how long an acknowledgement counts.
         regained_s: the last tick at which this agent had lost contact with a majority of the
             voters, or `NEVER`. The time before its first majority does not count.
     """
@@ -44,7 +43,7 @@ class Acknowledgements:
         self._coordinator = coordinator
         self._table = coordinator.table
         self._limits = coordinator.detector.limits
-        self.permit_s = PERMIT_SHARE * self._limits.inactivity_s
+        self._permit_s = PERMIT_SHARE * self._limits.inactivity_s
         self.regained_s = NEVER
         self._has_had_majority = False
 
@@ -146,7 +145,7 @@ class Acknowledgements:
         has_members = self._may_need_permits and coordinator.topology is not Topology.MESH
         if not (self.is_enabled or has_members):
             self._has_changed_hosts = True
-            self._emit(ConfigurePermits(PermitConfig(local.name, self.permit_s)))
+            self._emit(ConfigurePermits(PermitConfig(local.name, self._permit_s)))
             return
 
         voters = self._directors if is_member else coordinator.quorum.voters
@@ -156,7 +155,7 @@ class Acknowledgements:
         secrets, refused = self._hosts()
         config = PermitConfig(
             local.name,
-            self.permit_s,
+            self._permit_s,
             needed=None if is_member else needed,
             is_voter=not is_member and local in voters,
             directors=tuple(each.name for each in directors),

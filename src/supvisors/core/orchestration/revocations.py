@@ -1,7 +1,7 @@
 """Ends the permit of a lost host before the master replaces its programs, and restores it later.
 
 1. The master commits `HostRecord.is_revoked`. Each director that has it stops acknowledging.
-2. It asks each for a *promise*, which says when that director last acknowledged the host.
+2. It asks each for a *promise*, which says when that director's last acknowledgement is over.
 3. With the promises of a majority it knows when the permit ends, and passes that to `reconcile()`.
 4. When the host is back and the replaced runs are dead, it clears `is_revoked`.
 
@@ -28,7 +28,6 @@ from supvisors.core.reconciler.permits import must_not_continue
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.immutable import replace
-from supvisors.domain.permits import PERMIT_MARGIN
 
 #: The ports of a switch return seconds apart after its reboot. A master that has regained its
 #: quorum waits this long for a host, whose suspended programs may have their data in memory.
@@ -40,10 +39,10 @@ class _Promises:
     """The answers for one revocation, and the voters that have yet to answer a call.
 
     Attributes:
-        acknowledged_s: by voter, the time from which its last acknowledgement counts.
+        ends_s: by voter, when its last acknowledgement is over.
     """
 
-    acknowledged_s: dict[Address, float] = field(default_factory=dict)
+    ends_s: dict[Address, float] = field(default_factory=dict)
     pending: set[Address] = field(default_factory=set)
 
 
@@ -183,7 +182,7 @@ class Revocations:
 
             has_guard = voter.heartbeat is not None and voter.heartbeat.has_guard
             if not (self._acknowledgements.has_guard if voter is local else has_guard):
-                promises.acknowledged_s[voter] = NEVER
+                promises.ends_s[voter] = NEVER
                 continue
 
             promises.pending.add(voter)
@@ -195,17 +194,17 @@ class Revocations:
     ) -> None:
         promises.pending.discard(voter)
         try:
-            ago_s = float(response.result)
+            left_s = float(response.result)
         except ValueError:  # the call has failed, and is repeated at the next tick
             return
-        if not math.isnan(ago_s):
-            promises.acknowledged_s[voter] = self._clock.now - ago_s
+        if not math.isnan(left_s):
+            promises.ends_s[voter] = self._clock.now + left_s
             self._changed.add(name)
 
     def _end_s(self, promises: _Promises) -> float | None:
         """Return when the permit is certainly over, or None without the promises of a majority."""
         voters = self._coordinator.quorum.voters
-        times_s = sorted(at_s for voter, at_s in promises.acknowledged_s.items() if voter in voters)
+        times_s = sorted(at_s for voter, at_s in promises.ends_s.items() if voter in voters)
         if 2 * len(times_s) <= len(voters):
             return None
-        return times_s[len(voters) // 2] + PERMIT_MARGIN * self._acknowledgements.permit_s
+        return times_s[len(voters) // 2]

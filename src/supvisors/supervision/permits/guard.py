@@ -234,9 +234,9 @@ class _Guard:
             self._configure(PermitConfig(**line["config"]), Endpoints(**line["endpoints"]))
             self._remember(is_changed=True)
         elif "promise" in line:
-            last_s = self._issuer.promise(line["promise"])
-            ago = "" if last_s is None else repr(now_s() - last_s)
-            self._agent.send({"type": "promise", "id": line["id"], "ago": ago})
+            end_s = self._issuer.promise(line["promise"])
+            left = "" if end_s is None else repr(end_s - now_s())
+            self._agent.send({"type": "promise", "id": line["id"], "left": left})
         else:
             self._network.listen()
             self._agent.send(

@@ -90,9 +90,11 @@ class PermitHolder:
 
         is_wanted = self._standing_since_s is not None and not is_last
         standing_s = max(0.0, self._shutdown_end_s - now_s) if is_wanted else 0.0
+        config = self._config
+        common = now_s, config.permit_s, standing_s
         return [
-            Request(self._config.name, name, now_s, standing_s, is_last or self._is_leaving(name))
-            for name in self._config.directors
+            Request(config.name, name, *common, has_seen_leaving=is_last or self._is_leaving(name))
+            for name in config.directors
         ]
 
     def receive(self, answer: Answer, now_s: float) -> None:

@@ -7,7 +7,7 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from supvisors.domain.permits import PermitConfig
+from supvisors.domain.permits import PERMIT_MARGIN, PermitConfig
 from supvisors.supervision.permits.messages import Answer, Farewell, Request
 
 #: For how long a director that shuts down waits for the hosts that may need a standing permit.
@@ -46,7 +46,8 @@ class PermitIssuer:
         self._started_s = started_s
         self._standing = dict(standing)
         self._store = store
-        self._acknowledged_s: dict[str, float] = {}
+        #: By host, when it was last acknowledged, and for how long.
+        self._acknowledged: dict[str, tuple[float, float]] = {}
         #: By host, the secret and the sending time of its latest request.
         self._latest: dict[str, tuple[str, float]] = {}
         self._leaving_s: float | None = None
@@ -69,7 +70,7 @@ class PermitIssuer:
 
         is_acknowledged = config.is_voter and host not in self._refused
         if is_acknowledged:
-            self._acknowledged_s[host] = now_s
+            self._acknowledged[host] = now_s, request.permit_s
         if request.has_seen_leaving or not is_acknowledged:
             self._undecided.discard(host)
 
@@ -86,19 +87,20 @@ class PermitIssuer:
         )
 
     def promise(self, host: str) -> float | None:
-        """Return the time from which the last permit of a refused host counts, otherwise None.
+        """Return when the last acknowledgement of a host is over, or None if it is not refused.
 
         The time is infinite while the host may have an unlimited standing permit.
         """
         if host not in self._refused:
             return None
-        last_s = self._acknowledged_s.get(host, self._started_s)
+        last_s, permit_s = self._acknowledged.get(host, (self._started_s, self._config.permit_s))
+        end_s = last_s + PERMIT_MARGIN * permit_s
 
         standing = self._standing.get(host)
         secret = self._config.secrets.get(host)
         if standing is None or (secret and standing.holder != _holder_of(secret)):
-            return last_s
-        return last_s + standing.duration_s  # the time that this host was off is not known
+            return end_s
+        return end_s + standing.duration_s  # the time that this host was off is not known
 
     # --- an orderly shutdown ---------------------------------------------------------------
 
@@ -108,7 +110,9 @@ class PermitIssuer:
             return []
         self._leaving_s = now_s
         oldest_s = now_s - self._config.permit_s / 2
-        self._undecided = {host for host, at_s in self._acknowledged_s.items() if at_s > oldest_s}
+        self._undecided = {
+            host for host, (at_s, _) in self._acknowledged.items() if at_s > oldest_s
+        }
         return [Farewell(host, self._config.name) for host in sorted(self._undecided)]
 
     @property

@@ -20,6 +20,7 @@ class Request(NamedTuple):
 
     Attributes:
         sent_s: on the host's clock. The permit counts from this time, so a replay renews nothing.
+        permit_s: the host's `PermitConfig.permit_s`, which differs while an option is changed.
         standing_s: for how long the host needs a standing permit, which may be infinite, or 0.0.
         has_seen_leaving: the host has decided about that with the director's shutdown in mind.
     """
@@ -27,6 +28,7 @@ class Request(NamedTuple):
     host: str
     director: str
     sent_s: float
+    permit_s: float
     standing_s: float
     has_seen_leaving: bool
 
@@ -59,7 +61,7 @@ class Farewell(NamedTuple):
 Message = Request | Answer | Farewell
 _KINDS: Final = {kind.__name__: kind for kind in (Request, Answer, Farewell)}
 _FIELD_TYPES: Final = {
-    Request: [str, str, float, float, bool],
+    Request: [str, str, float, float, float, bool],
     Answer: [str, str, float, bool, int, bool, bool],
     Farewell: [str, str],
 }

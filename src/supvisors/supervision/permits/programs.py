@@ -140,11 +140,12 @@ def _kill(main: int, program: GuardedProgram) -> None:
             send_signal(target, signal.SIGKILL)
         return
 
-    for pid in sorted(program.members - clients, key=lambda each: each == main):
-        send_signal(pid, signal.SIGKILL)
+    # They come first, because a stopped process gets SIGHUP when its wrapper dies.
     for pid in clients:
         send_signal(pid, signal.SIGTERM)
         send_signal(pid, signal.SIGCONT)
+    for pid in sorted(program.members - clients, key=lambda each: each == main):
+        send_signal(pid, signal.SIGKILL)
 
 
 def _command_of(pid: int) -> str:
