@@ -160,6 +160,7 @@ class Assembly:
         self._guard.wrap(self._fitness.begin, None)(supervisord)
         wakeups.soon()  # Otherwise the first poll delays all starts by a second.
         self._guard.wrap(self._orphans.watch, None)(socket_map, self._probe_port.poll)
+        self._guard.wrap(self.runs.suspension.adopt, None)(supervisord)
 
         listener = TapListener(
             self._guard,
@@ -340,6 +341,7 @@ class Assembly:
             "classic": collected.classic,
             "pid_table_path": self._pid_table.path,
             "permit_socket": self.runs.suspension.permit_guard.address,
+            "is_guard_started": self.runs.suspension.permit_guard.is_started,
             "instance": own_instance(supervisor_options).to_json(),
             "conf": os.path.abspath(conf) if isinstance(conf, str) else "",
             "plugin": __version__,

@@ -492,7 +492,8 @@ def test_an_update_is_reverted_after_its_host_has_died_in_a_stop(tmp_path: Path)
 
 @pytest.mark.timers({"supervision.runs.tracker.MASTER_WAIT_S": 3})
 def test_a_host_without_a_master_reverts_and_starts_the_previous_release(tmp_path: Path) -> None:
-    with open_shop(tmp_path, "web") as shop:
+    # By default, a host that has lost both others suspends its programs.
+    with open_shop(tmp_path, "web", web="<self_fence>0</self_fence>") as shop:
         shop.write(web="v2")
         with shop.running(*UPDATE, "600"):
             shop.wait("start web v2 alpha")

@@ -26,8 +26,8 @@ liveness = http=http://127.0.0.1:{port}/ period=1 timeout=1 failures=2
 """
 
 
-def guard_of(host: LiveHost) -> int | None:
-    return next((pid for pid in host.children() if "permits" in str(command_line(pid))), None)
+def guard_of(host: LiveHost) -> int:
+    return next((pid for pid in host.children() if "permits" in str(command_line(pid))), 0)
 
 
 @contextmanager
@@ -48,8 +48,7 @@ def test_a_suspension_outlasts_the_guard_but_not_supervisord(tmp_path: Path) -> 
     with cluster(tmp_path, programs=programs) as hosts:
         hosts.start(*hosts.names)
         hosts.wait_operation()
-        for host in hosts.by_name.values():
-            wait_for(lambda host=host: guard_of(host), hosts.logs, every_s=EVERY_S)
+        wait_for(lambda: all(map(guard_of, hosts.by_name.values())), hosts.logs, every_s=EVERY_S)
         name = next(name for name in hosts.names if hosts.by_name[name].info("store")["pid"])
         home = hosts.by_name[name]
         store = psutil.Process(home.info("store")["pid"])
@@ -66,7 +65,7 @@ def test_a_suspension_outlasts_the_guard_but_not_supervisord(tmp_path: Path) -> 
             wait_until(is_suspended=True)
             first = wait_for(lambda: guard_of(home), hosts.logs)
             os.kill(first, signal.SIGKILL)
-            wait_for(lambda: guard_of(home) not in (None, first), hosts.logs, every_s=EVERY_S)
+            wait_for(lambda: guard_of(home) not in (0, first), hosts.logs, every_s=EVERY_S)
             pause(3)
             assert store.status() == psutil.STATUS_STOPPED
 

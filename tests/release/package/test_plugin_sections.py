@@ -176,11 +176,12 @@ def test_the_password_is_not_sent_to_a_socket_that_another_user_can_replace(tmp_
 def test_removal_names_the_programs_that_stop_and_those_that_would_start_twice() -> None:
     shop = ROOT / "examples/shop.conf"
     plain = "[program:tool]\ncommand = true\n[program:db]\nfailover = together\nautostart = no\n"
+    plain += "self_fence = auto\n"
     sections = SCRIPT["_parse"]({shop: shop.read_text() + plain})
 
     stopped, started = SCRIPT["consequences"](sections)
 
-    assert "floating_address, as in [group:shop], stop" in stopped
+    assert "a number, as in [program:db], stop" in stopped
     assert "starts [program:redis], [program:web], [program:worker], even if" in started
 
 

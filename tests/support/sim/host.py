@@ -376,7 +376,7 @@ class Agent:
                 | PersistRules()
             ):
                 self.host.save(output)
-            case RunLocal() | InstructPlugin():
+            case RunLocal() | InstructPlugin() | ConfigurePermits():
                 self.host.perform(self, output)
             case Publish() | EventsBegin() | EventGap():
                 self._note(output)
@@ -402,8 +402,6 @@ class Agent:
                 self.bus.send_name_message(address, name_message)
             case ProbeHolders(holders):
                 self.probed_holders = holders
-            case ConfigurePermits(config) if self.host.guard is not None:
-                self.host.guard.configure(config)
             case RosterChanged(entries):
                 self.host.roster = entries
                 for entry in entries:
@@ -597,7 +595,7 @@ class Host:
     reports: tuple[HostLost, ...] = ()
     stored_rules = NO_STORED_RULES
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only assigns attributes
         self,
         setting: Setting,
         scheduler: Scheduler,
@@ -849,21 +847,20 @@ class Host:
         """Call a function with the supervisord, if there is one, as soon as it is not frozen."""
         self._pause.timer(lambda: action(self.supervisord) if self.supervisord else None)
 
-    def perform(self, agent: Agent, output: RunLocal | InstructPlugin) -> None:
-        """Deliver an agent's command to supervisord, or to the agent's orphan keeper."""
+    def perform(self, agent: Agent, output: RunLocal | InstructPlugin | ConfigurePermits) -> None:
+        """Deliver an agent's command to supervisord, its guard, or the agent's orphan keeper."""
+        if isinstance(output, ConfigurePermits):
+            if self.guard is not None:
+                self.guard.configure(output.config)
+            return
         if isinstance(output, InstructPlugin):
             self.plugin_files.instructions = output.instructions
             if (supervisord := self.supervisord) is not None:
                 self._send(partial(supervisord.instruct, output.instructions))
             return
-        if output.action == "check_director":
-            agent.later(LINK_S, lambda: agent.handle_input(LocalResult(output.call_id)))
-            return
-        if output.action == "promise":
-            assert self.guard is not None, "the master asks only the hosts that have a guard"
-            left = self.guard.promise(output.argument)
-            promise = LocalResult(output.call_id, "" if left else "FAILED", result=left)
-            agent.later(LINK_S, lambda: agent.handle_input(promise))
+        if output.action in ("check_director", "promise"):
+            result = self._perform_without_supervisord(output)
+            agent.later(LINK_S, lambda: agent.handle_input(result))
             return
         incarnation = self.supervisord
 
@@ -882,6 +879,13 @@ class Host:
             )
 
         self._send(act)
+
+    def _perform_without_supervisord(self, output: RunLocal) -> LocalResult:
+        if output.action == "check_director":
+            return LocalResult(output.call_id)
+        assert self.guard is not None, "the master asks only the hosts that have a guard"
+        left = self.guard.promise(output.argument)
+        return LocalResult(output.call_id, "" if left else "FAILED", result=left)
 
     def _send(self, action: Action) -> None:
         """Deliver a line to the plugin. The connection keeps the lines in order."""

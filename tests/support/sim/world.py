@@ -97,7 +97,7 @@ class World:
     #: For how many ticks agents may differ again once they have agreed.
     _relapse_ticks = 1.5
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only creates the parts
         self,
         plan: Plan,
         workload: Workload,
@@ -154,14 +154,18 @@ class World:
             self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self, self.history)
             self.hosts[name].secret = "secret"
             self.history.clock_offsets.append((0.0, self.hosts[name].skew_s))
-        self.guards = Guards(self.hosts, self.conditions.is_cut)
-        if any(rule.suspends for rule in workload.process_rules.values()):
-            for host in self.hosts.values():
-                host.guards = self.guards
+        self.guards = self._connect_guards()
         self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
         self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
         self._checks = Checks(seed, self.scheduler, self.hosts, self.workload)
         self.deployer = Deployer(self.scheduler, self.hosts, self.operators, self.history)
+
+    def _connect_guards(self) -> Guards:
+        guards = Guards(self.hosts, self.conditions.is_cut)
+        if any(rule.suspends for rule in self.workload.process_rules.values()):
+            for host in self.hosts.values():
+                host.guards = guards
+        return guards
 
     def _empty_history(self) -> recorded.History:
         return recorded.History(

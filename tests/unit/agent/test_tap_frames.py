@@ -108,6 +108,7 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
             "directory": "/srv",
         },
         "permit_socket": "supvisors-permits-0a",
+        "is_guard_started": True,
     }
     hello = decode_stream(plugin.frame({"type": "hello", **content}))
     assert isinstance(hello, HelloFrame)

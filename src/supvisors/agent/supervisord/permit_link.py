@@ -83,8 +83,10 @@ class PermitLink:
 
     def configure(self, wanted: ConfigurePermits) -> None:
         self._wanted = wanted
-        has_peers = wanted.config.directors or wanted.config.secrets
-        if self._task is None and self._hello.permit_socket and has_peers:
+
+        # A guard that an earlier agent has configured must also learn that it is no longer needed.
+        is_due = wanted.config.directors or wanted.config.secrets or self._hello.is_guard_started
+        if self._task is None and self._hello.permit_socket and is_due:
             self._protected_s = self._loop.time()
             self._task = start_task(self._stay_connected())
         self._look_up(wanted.config.directors)

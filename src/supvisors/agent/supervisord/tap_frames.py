@@ -98,6 +98,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
         plugin, supervisor, python: the versions that supervisord is running.
         classic: the facts on which the options of classic Supvisors depend.
         permit_socket: the abstract name of the permit guard's socket, or '' if there is no guard.
+        is_guard_started: an earlier agent has connected to that socket, which starts the guard.
     """
 
     v: int
@@ -116,6 +117,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     python: str = ""
     classic: ClassicContext = NO_CONTEXT
     permit_socket: str = ""
+    is_guard_started: bool = False
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):

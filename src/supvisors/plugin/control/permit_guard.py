@@ -59,6 +59,7 @@ class PermitGuard:
 
     Attributes:
         address: of the abstract Unix socket for the agent, or '' if it could not be created.
+        is_started: a guard has been started, and is replaced whenever it exits.
     """
 
     def __init__(self, guard: Guard, on_change: Callable[[bool], None]) -> None:
@@ -72,7 +73,7 @@ class PermitGuard:
         self._inherited: dict[Descriptor, int] = {}
         self._link: socket.socket | None = None
         self._pid = 0
-        self._is_needed = False
+        self.is_started = False
         self._has_reported = False
         self._spawned_s = -RESPAWN_SPACING_S
         self._wanted: dict[str, Any] = {}
@@ -85,7 +86,7 @@ class PermitGuard:
         self._arguments = [state_dir, str(agent_uid)]
         if self._listener is None:
             self._listener = self._listen()
-        self._watch(self._listener, lambda: not self._is_needed, self._spawn)
+        self._watch(self._listener, lambda: not self.is_started, self._spawn)
         if self._link is not None:
             self._adopt(self._link)
 
@@ -137,7 +138,7 @@ class PermitGuard:
     def poll(self) -> None:
         """Replace a guard that has exited, and repeat a message that it could not take yet."""
         is_due = time.monotonic() >= self._spawned_s + RESPAWN_SPACING_S
-        if self._link is None and self._is_needed and is_due:
+        if self._link is None and self.is_started and is_due:
             self._spawn()
         if self._link is not None and not self._is_sent:
             with suppress(OSError):
@@ -149,7 +150,7 @@ class PermitGuard:
         self._unwatch(self._listener)
         if self._link is not None:
             return  # the guard has outlived a reload, and accepts the connection itself
-        self._is_needed = True
+        self.is_started = True
         self._spawned_s = time.monotonic()
 
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)

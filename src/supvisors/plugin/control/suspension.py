@@ -7,18 +7,21 @@ import signal
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.control.permit_guard import PermitGuard
-from supvisors.plugin.control.process_hooks import ProcessHooks
+from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.guard import Guard
 from supvisors.supervision import fence_guard
 from supvisors.supervision.instance import OWNER_NAME
 from supvisors.supervision.runs.tracker import RunTracker
+
+if TYPE_CHECKING:
+    from supervisor.supervisord import Supervisor
 
 #: The programs of a host stop partly in turn. This limits what the others add to the slowest one.
 _OTHER_STOPS_MAX_S: Final = 120
@@ -42,6 +45,12 @@ class Suspension:
         self._doomed: set[int] = set()
         self._shutdown_s = 0
         self._is_changed = True
+
+    def adopt(self, supervisord: Supervisor) -> None:
+        """Guard the processes that have outlived the previous supervisord."""
+        for group in supervisord.process_groups.values():
+            for hooks in hooks_in(group):
+                self.observe(hooks, hooks.process.state)
 
     def follow_rules(self) -> None:
         self._is_changed = True

@@ -1,4 +1,4 @@
-"""The decisions of the two sides of the permit guard, which `simulation/test_suspension.py` joins."""
+"""The two sides of the permit guard, which `tests/simulation/test_suspension.py` joins."""
 
 from __future__ import annotations
 
