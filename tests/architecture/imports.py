@@ -149,7 +149,7 @@ ALLOWED = {
     ),
     "plugin": _allow(
         "api.roles api.table domain.deployments domain.notice domain.runs domain.sections "
-        "files formats text supervision",
+        "domain.remote_clients files formats text supervision",
         "supervisor",
     ),
     "supervisorctl": _allow("api.table files text", "supervisor"),

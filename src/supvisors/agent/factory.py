@@ -55,6 +55,7 @@ from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.daemon.receive_guard import ReceiveGuard, reserve_timer_signal
 from supvisors.formats.versions import WRITER_FILE, later_writer, own_writer_record
+from supvisors.rules.self_fence import auto_s
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.supervision import event_marker
 
@@ -281,6 +282,7 @@ def _core_options(settings: Settings, hello: HelloFrame) -> CoreOptions:
         consoles=settings.consoles,
         labels=settings.labels,
         core=settings.core,
+        auto_fence_s=auto_s(settings),
         has_guard=bool(hello.permit_socket),
         digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
     )

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from supvisors.api.results import WarningBody
+from supvisors.api.results import SuspensionBody, WarningBody
 from supvisors.api.roles import Role
 from supvisors.domain.notice import Notice
 from supvisors.wire.dialect1 import escape_surrogates
@@ -82,6 +82,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     application_health: dict[str, str] = {}
     problems: list[dict[str, Any]] = []
     warning_details: list[WarningBody] = []
+    suspensions: list[SuspensionBody] = []
     managed: tuple[str, ...] = ()
     copies: dict[str, Any] = {}
     application_copies: dict[str, Any] = {}

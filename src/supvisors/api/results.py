@@ -216,13 +216,26 @@ class ClusterProblemBody(TypedDict):
     actions: list[ActionBody]
 
 
+class SuspensionBody(TypedDict):
+    """A process that the host `address` has kept suspended since `since_ms`. `why` is the cause.
+
+    Its state remains RUNNING or STARTING, although it does no work.
+    """
+
+    namespec: str
+    address: str
+    since_ms: int
+    why: str
+
+
 class AssessmentBody(TypedDict):
-    """The health statuses, and the problems that explain them."""
+    """The health statuses, and the problems that explain them. `suspensions` may be absent."""
 
     cluster_health: HealthLevelName
     application_health: dict[str, HealthLevelName]
     problems: list[ClusterProblemBody]
     warning_details: list[WarningBody]
+    suspensions: NotRequired[list[SuspensionBody]]
 
 
 class JobBody(TypedDict):
@@ -463,7 +476,8 @@ class ProcessRuleBody(_RuleBody):
     """The rules of a process. The keys are the element names of the rules file.
 
     `readiness` and `liveness` have the attributes of those elements. They and `memory_limit` are
-    empty if the process has no such check. `restart_limit` is -1 if there is no limit.
+    empty if the process has no such check. `restart_limit` is -1 if there is no limit. `suspends`
+    is true for the `self_fence` `suspend`, and `self_fence` is then 0.
     """
 
     addresses: list[str]
@@ -478,6 +492,7 @@ class ProcessRuleBody(_RuleBody):
     apart: str
     schedule: str
     timezone: str
+    suspends: bool
 
 
 class NamedApplicationRule(ApplicationRuleBody):

@@ -154,6 +154,7 @@ class CoreOptions:
         labels: the tags of this host, by which rules can select it.
         core: the directors of a mesh that vote and may become master; empty for all directors.
         has_guard: the local supervisord has a permit guard.
+        auto_fence_s: the value of the `self_fence` `auto`.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -169,6 +170,7 @@ class CoreOptions:
     labels: tuple[str, ...] = ()
     core: Sequence[str] = ()
     has_guard: bool = False
+    auto_fence_s: int = 10
 
 
 NO_DIGESTS: Final = Digests()
@@ -215,6 +217,7 @@ class Core:
             self._outbox,
             self._clock,
             options.labels,
+            options.auto_fence_s,
         )
 
         coordinator = Coordinator(

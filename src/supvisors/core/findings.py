@@ -17,6 +17,7 @@ class ProblemCause(StrEnum):
     """The kind of a problem. Problems with the same effect are listed in this order."""
 
     NO_MASTER = "no_master"
+    SUSPENDED = "suspended"
     HOST_DOWN = "host_down"
     SUPERVISORD_DIED = "supervisord_died"
     AGENT_DOWN = "agent_down"
@@ -54,7 +55,8 @@ class Finding(NamedTuple):
         impact: the best health status that the cluster, and a process's application, can have.
         address: for a process, the host concerned, or ''.
         is_down: the process should run, and runs nowhere.
-        lost_with: the host that is down and on which the process ran, or ''.
+        lost_with: the host that is down and on which the process ran, the host that has suspended
+            it, or ''.
         has_moved: the process has been started on another host since.
         is_moving: the process is about to be started on another host.
         may_still_run: the process's host is unreachable, and has not been declared lost.

@@ -416,6 +416,8 @@ class SelfReport:
             versions=tuple(self._versions()),
             deployments=deployments,
             is_current=views.is_current,
+            suspensions=views.suspensions.current(),
+            default_fence_s=self._processes.default_fence_s,
         )
 
     def _indispensable_voters(self) -> set[str]:
@@ -443,6 +445,10 @@ class SelfReport:
         # The programs of a host that is joining again stay lost until its process list arrives.
         down_hosts = {each.host for each in findings if each.host}
         findings += stalled_supervisords(self._addresses)
+
+        has_quorum = self._directors.is_member or self._coordinator.has_quorum
+        has_master = self._leadership.master is not None and has_quorum
+        findings += self._orchestrator.views.suspensions.findings(has_master=has_master)
 
         # A member does not have the assignments.
         if not self._directors.is_member:

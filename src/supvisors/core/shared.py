@@ -23,6 +23,8 @@ class Shared:
     clock: Clock
     #: The option `labels` of this host.
     labels: tuple[str, ...] = ()
+    #: The value of the `self_fence` `auto`.
+    auto_fence_s: int = 0
 
     @property
     def reports(self) -> Reports:

@@ -158,6 +158,8 @@ class ClusterView:
         heartbeats_ms: the remote and the local time of each host's last heartbeat, in POSIX ms.
             Those in `addresses` are as old as the last publication.
         is_current: this agent has a master and that master's table.
+        suspensions: those on the hosts that report, sorted by process.
+        default_fence_s: the `self_fence` of a program that cannot be suspended.
         running: the number of RUNNING copies of processes, by application.
         standbys: for each application with `failover` that should run. A member has none.
     """
@@ -194,6 +196,8 @@ class ClusterView:
     findings: tuple[Finding, ...] = ()
     heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     is_current: bool = False
+    suspensions: tuple[Suspension, ...] = ()
+    default_fence_s: int = 0
     running: Mapping[str, int] = field(default_factory=dict)
     jobs: tuple[JobStatus, ...] = ()
     standbys: tuple[StandbyStatus, ...] = ()
@@ -268,12 +272,27 @@ class JobStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class Suspension:
+    """A process that its host has suspended for lack of a permit.
+
+    Attributes:
+        since_ms: the beginning in POSIX ms, on this host's clock.
+        why: the cause, as a clause that can follow "because".
+    """
+
+    namespec: str
+    address: str
+    since_ms: int
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
 class SlotStatus:
     """The state of a program or of one replica, with an explanation and a hint for operators.
 
     Attributes:
         replica: the host of a replica, otherwise ''.
-        reason: the value of a `Reason`, or "no_master".
+        reason: the value of a `Reason`, "no_master" or "suspended".
         text: a message that explains the state.
         hint: what an operator can do about it, or ''.
         subject: the host, process or application that the reason is about, or ''.

@@ -261,6 +261,7 @@ class ProcessInfo:
             could confirm the guess of a password, so no message or query shows it.
         floating_ip: the floating address that it holds while it runs, or ''.
         rules: None if only the cluster's rules apply, as for an application with XML rules.
+        can_suspend: a signal from its supervisord would halt its work, unlike that of `docker run`.
     """
 
     group: str
@@ -282,6 +283,7 @@ class ProcessInfo:
     digest: str = field(default="", repr=False)
     floating_ip: str = ""
     rules: LoadedRules | None = None
+    can_suspend: bool = True
 
     @property
     def namespec(self) -> str:
@@ -570,7 +572,9 @@ class ProcessRule:
         lacks_wait_exit: another program requires it, and `wait_exit` is not written.
         start_mode: what `for_sections` has applied, if that has removed its start sequence.
         move_after: that of its application.
-        is_unfenced: under `failover`, it has an explicit `self_fence` of 0.
+        is_unfenced: under `failover`, it has an explicit `self_fence` of 0, or `for_commands` has
+            found that it needs none.
+        is_suspension_explicit: its `self_fence` is written as `suspend`.
     """
 
     required: bool = False
@@ -601,11 +605,40 @@ class ProcessRule:
     start_mode: StartMode = StartMode.AUTOMATIC
     move_after: int | None = 0
     is_unfenced: bool = False
+    is_suspension_explicit: bool = False
 
     @property
     def suspends(self) -> bool:
         """Whether it has the `self_fence` `suspend`, which is the default under `failover`."""
         return self.has_failover and self.single and not (self.self_fence or self.is_unfenced)
+
+    def for_commands(self, infos: Collection[ProcessInfo], fence_s: int) -> ProcessRule:
+        """Return the result of `without_suspension` if no host could suspend the program.
+
+        One host is not enough: a member knows only its own section, and would reject a start with a
+        `self_fence` that it does not expect.
+        """
+        if not self.suspends or not infos or any(info.can_suspend for info in infos):
+            return self
+        return self.without_suspension(fence_s)
+
+    def without_suspension(self, fence_s: int) -> ProcessRule:
+        """Return the rule of a program that cannot be suspended, with its default `self_fence`.
+
+        Args:
+            fence_s: the value of `auto`, or 0 if the cluster suspends nothing either.
+        """
+        if not self.suspends or self.is_suspension_explicit:
+            return self
+        if not fence_s or self.is_pinned:
+            return replace(self, is_unfenced=True)
+        return replace(self, self_fence=fence_s)
+
+    @property
+    def is_pinned(self) -> bool:
+        """Whether `addresses` allows only one host, so that no other could replace the program."""
+        is_name = self.addresses != ALL_ADDRESSES and not any(map(is_label, self.addresses))
+        return self.is_by_index or (is_name and len(self.addresses) == 1)
 
     def for_sections(self, infos: Iterable[ProcessInfo]) -> ProcessRule:
         """Return the rule without its automatic start, if the sections of all hosts exclude that.

@@ -13,6 +13,8 @@ HTTP_NOT_ANSWERING: Final = "http_not_answering"
 RULE_OPTIONS_INVALID: Final = "rule_options_invalid"
 #: The code of the warning by which hooks and displays recognise a paused application.
 APPLICATION_PAUSED: Final = "application_paused"
+#: The code of the warning about a host that has suspended programs for lack of a permit.
+PROGRAMS_SUSPENDED: Final = "programs_suspended"
 #: In the ID of a warning that a host shares with all others, this precedes the name of that host.
 REPORTED_BY: Final = "@"
 

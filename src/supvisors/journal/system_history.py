@@ -65,6 +65,15 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     ),
     "host_shut_down": _Template("loss", "{address}", "has shut down"),
     "process_presumed_ended": _Template(PROCESS_KIND, "{process}", "{to}", "{why}"),
+    "programs_suspended": _Template(
+        "address", "{address}", "suspended {processes}", "{why}", is_failure=True
+    ),
+    "programs_continued": _Template(
+        "address", "{address}", "continued {processes} after a suspension of {after}"
+    ),
+    "suspended_programs_ended": _Template(
+        "address", "{address}", "ended {processes} after a suspension of {after}"
+    ),
     "agent_restarted": _Template("address", "{address}", "its agent restarted"),
     "supervisord_ending": _Template("address", "{address}", "its supervisord is starting a {mode}"),
     "supervisord_reloaded": _Template("address", "{address}", "its supervisord has reloaded"),
@@ -168,7 +177,7 @@ class SystemHistory:
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
         older = tuple(journal.history)
-        newer = [entry for entry in self._entries if not _is_known_update(entry, older)]
+        newer = [entry for entry in self._entries if not _is_known(entry, older)]
         for entry in newer:
             journal.add_history(entry)
         self._entries = BoundedHistory((*older, *newer))
@@ -202,13 +211,13 @@ class SystemHistory:
             state=str(state),
             cause=str(facts.get("cause") or ""),
         )
-        if entry.kind == UPDATE_KIND:
-            self._append_update(entry)
+        if _is_from_state(entry):
+            self._append_once(entry)
         else:
             self._append_unless_repeated(entry)
 
-    def _append_update(self, entry: HistoryEntry) -> None:
-        if _is_known_update(entry, self._entries):
+    def _append_once(self, entry: HistoryEntry) -> None:
+        if _is_known(entry, self._entries):
             return
 
         # This agent was not running at the time.
@@ -307,9 +316,14 @@ class SystemHistory:
         return count
 
 
-def _is_known_update(entry: HistoryEntry, known: Iterable[HistoryEntry]) -> bool:
-    """Return whether an entry is about an update, and is among the known ones."""
-    if entry.kind != UPDATE_KIND:
+def _is_from_state(entry: HistoryEntry) -> bool:
+    """Return whether each new agent derives an entry again, from a stored record or a report."""
+    return entry.kind == UPDATE_KIND or entry.code == "programs_suspended"
+
+
+def _is_known(entry: HistoryEntry, known: Iterable[HistoryEntry]) -> bool:
+    """Return whether an entry is derived from a state, and is among the known ones."""
+    if not _is_from_state(entry):
         return False
     identity = entry.code, entry.first_ms, entry.what
     return any((each.code, each.first_ms, each.what) == identity for each in known)

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.config import config_hook
+from supvisors.plugin.control.descriptions import describe_suspensions
 from supvisors.plugin.control.failed_spawns import (
     close_pipes_after_log_errors,
     retry_after_socket_errors,
@@ -41,6 +42,7 @@ _guard.wrap(config_hook.install, None)(_guard)
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(hide_own_programs, None)(_guard)
 _guard.wrap(spare_floating_addresses, None)(_guard)
+_guard.wrap(describe_suspensions, None)(_guard)
 _guard.wrap(fix_content_length, None)()
 _guard.wrap(close_pipes_after_log_errors, None)()
 _guard.wrap(retry_after_socket_errors, None)()

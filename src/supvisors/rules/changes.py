@@ -85,8 +85,9 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
         elements["move_after"] = NEVER
     if isinstance(rule, ProcessRule):
         if rule.suspends:
-            elements["self_fence"] = "suspend"
-        del elements["is_unfenced"]
+            is_explicit = rule.is_suspension_explicit
+            elements["self_fence"] = "suspend (explicit)" if is_explicit else "suspend"
+        del elements["is_unfenced"], elements["is_suspension_explicit"]
         for derived in ("single", "has_failover", "infers_required", "has_no_dependents"):
             del elements[derived]
         elements["instances"] = "one" if rule.single else "each"

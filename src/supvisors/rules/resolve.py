@@ -192,7 +192,7 @@ def _rule_of(fields: Mapping[str, Any]) -> ProcessRule:
     """Create a rule, and apply the defaults that depend on its other fields."""
     rule = ProcessRule(**fields)
     if rule.self_fence == SUSPEND:
-        rule = replace(rule, self_fence=0)
+        rule = replace(rule, self_fence=0, is_suspension_explicit=True)
     elif rule.has_failover and fields.get("self_fence") == 0:
         rule = replace(rule, is_unfenced=True)
     if "required" in fields or rule.start_sequence <= 0:

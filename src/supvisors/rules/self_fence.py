@@ -6,6 +6,7 @@ import math
 from typing import Final
 
 from supvisors.config import Settings
+from supvisors.config.settings import MAJORITY_ADDRESS_COUNT
 from supvisors.domain.model import Topology
 
 #: Stands for `auto` in a parsed rule. `ClusterRules` replaces it when a rule is looked up.
@@ -32,6 +33,14 @@ def shortest_s(settings: Settings) -> int:
 def auto_s(settings: Settings) -> int:
     """Return the shortest `self_fence` that also survives a killed agent or a short outage."""
     return _covering_s(settings, max(_detection_s(settings) + _OUTAGE_S, _RETRANSMISSION_S))
+
+
+def default_fence_s(settings: Settings) -> int:
+    """Return `auto` if a cluster with these options suspends programs, and otherwise 0."""
+    count = len(settings.voters) or len(settings.addresses)
+    is_low = not settings.quorum_follows and 2 * settings.quorum <= count
+    may_split = is_low and settings.topology is Topology.MESH
+    return auto_s(settings) if count >= MAJORITY_ADDRESS_COUNT and not may_split else 0
 
 
 def _detection_s(settings: Settings) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.domain.model import ApplicationRule, CheckKind, ProcessRule
@@ -57,6 +57,48 @@ def describe_moves(
         f"{max(times_s) * FENCE_MARGIN:.0f} s."
         for group, times_s in fenced.items()
     ]
+
+
+def describe_suspensions(
+    rules: _Rules, namespecs: Collection[str], unsuspendable: Collection[str], fence_s: int
+) -> Iterator[str]:
+    """Yield the sentences that say what a host does with its programs when it is cut off.
+
+    Args:
+        unsuspendable: the programs that a signal cannot suspend.
+        fence_s: their default `self_fence`, or 0 if the cluster suspends nothing.
+    """
+    suspended: dict[str, None] = {}
+    stopped = []
+    in_vain = []
+    for namespec in sorted(namespecs) if fence_s else ():
+        group, _, name = namespec.partition(":")
+        rule = rules.process(group, name)
+        if not rule.suspends or rule.is_pinned:
+            continue
+        if namespec not in unsuspendable:
+            suspended[group] = None
+        elif rule.is_suspension_explicit:
+            in_vain.append(namespec)
+        else:
+            stopped.append(namespec)
+
+    if suspended:
+        yield (
+            "A host that is cut off from the directors suspends the programs of "
+            f"{_listed(list(suspended), 'and')} before another host replaces them."
+        )
+    if stopped:
+        yield (
+            f"{_listed(stopped, 'and')} cannot be suspended, because a signal does not reach the "
+            f"work of a command such as docker, ssh or sudo. So self_fence is auto: a host stops "
+            f"such a program after {fence_s} s without contact with the master."
+        )
+    if in_vain:
+        yield (
+            f"{_listed(in_vain, 'and')} may run twice, because self_fence = suspend does not reach "
+            "the work of a command such as docker, ssh or sudo. Hint: use auto."
+        )
 
 
 def describe_starts(rules: _Rules, modes: StartModes) -> list[str]:

@@ -30,7 +30,7 @@ def place(agent: SyntheticAgent, name: str, *hosts: str) -> None:
     agent.publish(Publish(ProcessStatus("shop", name, state, True, int(time.time()), hosts)))
 
 
-def test_map_shows_a_crash_loop_an_ip_address_a_failed_job_and_a_standby(
+def test_map_shows_a_crash_loop_an_ip_address_a_failed_job_a_standby_and_a_suspension(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     place(agent, "worker", "alpha")
@@ -57,6 +57,11 @@ def test_map_shows_a_crash_loop_an_ip_address_a_failed_job_and_a_standby(
     log = tab.main.get_by_role("link", name="Open its log")
     expect(log).to_have_attribute("href", re.compile(r"logs\?of=shop.+report"))
     assert tab.inspect("map") == []
+
+    address = {"namespec": "shop:floating_address", "address": "alpha"}
+    agent.report(suspensions=[address | {"since_ms": now_ms, "why": "too few directors"}])
+    expect(tab.main.locator(".chip.tone-bad", has_text="suspended")).to_have_count(1)
+    expect(Tab(context, agent.caller, "processes").main).to_contain_text("RUNNING (suspended)")
 
 
 @pytest.mark.parametrize("width_px", [390, 900])

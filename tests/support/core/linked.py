@@ -89,6 +89,7 @@ class LinkedCluster:
         rules: the rules by namespec; every host has these programs. The default is `shop:web` with
             start sequence 0.
         has_patterns: see `FixedRules`.
+        shop: the rule of that application. By default, it has only a start sequence.
     """
 
     def __init__(
@@ -100,7 +101,9 @@ class LinkedCluster:
         rules: Mapping[str, ProcessRule] | None = None,
         has_patterns: bool = False,
         conciliation: ConciliationStrategy | None = None,
+        shop: ApplicationRule | None = None,
     ) -> None:
+        self._shop = shop or ApplicationRule(1)
         self._has_patterns = has_patterns
         self._rules = rules or {"shop:web": ProcessRule()}
         self._consoles = consoles
@@ -133,9 +136,7 @@ class LinkedCluster:
             consoles=self._consoles,
             policy=self._policy,
         )
-        rules = FixedRules(
-            self._rules, {"shop": ApplicationRule(1)}, has_patterns=self._has_patterns
-        )
+        rules = FixedRules(self._rules, {"shop": self._shop}, has_patterns=self._has_patterns)
         core = Core(
             names, name, options, rules=rules, incarnation=boot, digests=Digests(" ".join(names))
         )

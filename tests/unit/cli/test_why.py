@@ -159,6 +159,7 @@ def test_why_shows_the_state_and_hint_of_each_replica(
         {
             "replica": "alpha",
             "state": "stopped_by_operator",
+            "reason": "",
             "why": "by hand",
             "details": "",
             "unmet": [],
@@ -167,6 +168,7 @@ def test_why_shows_the_state_and_hint_of_each_replica(
         {
             "replica": "beta",
             "state": "unschedulable",
+            "reason": "no_host_fits",
             "why": "no address fits",
             "details": "",
             "unmet": [],

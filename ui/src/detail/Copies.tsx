@@ -10,7 +10,7 @@ import { Answered, Name, State } from "../components/text";
 import { health, hosts, processes, recentEntries, revision } from "../state/cluster";
 import { byName, toneOf, worstHealth } from "../state/format";
 import { useQuery } from "../state/query";
-import { intents } from "../state/summary";
+import { intents, suspensionOf } from "../state/summary";
 import { processMeter } from "../state/usage";
 
 /** The states in which a host is listed in the `addresses` of a process. */
@@ -27,7 +27,9 @@ function CopyState({ namespec, facts }: { namespec: string; facts: HostFacts | u
   if (addresses.includes(address) !== PRESENT_STATES.includes(statename))
     return <State name="updating" tone="unknown" />;
   const checks = health.get(namespec)?.filter((each) => each.address === address);
-  const shown = worstHealth(statename, checks)?.statename;
+  const shown = suspensionOf(namespec, address)
+    ? "SUSPENDED"
+    : worstHealth(statename, checks)?.statename;
   if (shown) return <State name={`${statename} (${shown.toLowerCase()})`} tone={toneOf(shown)} />;
   const isHeld = intents.value.has(`process ${namespec} ${address}`);
   return (

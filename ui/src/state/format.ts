@@ -79,6 +79,7 @@ const TONES: Record<string, Tone> = {
   FATAL: "bad",
   LATE: "bad",
   UNHEALTHY: "bad",
+  SUSPENDED: "bad",
   SILENT: "bad",
   ISOLATED: "bad",
   UNKNOWN: "unknown",

@@ -14,7 +14,7 @@ import {
   worstHealth,
 } from "./format";
 import { zone } from "./route";
-import { hostsDown } from "./summary";
+import { hostsDown, suspensionOf } from "./summary";
 
 export interface Look {
   tone: Tone;
@@ -145,6 +145,7 @@ function lookOfBody(name: string, body: ProcessBody, host?: string): Look {
 
   if (host ? down.has(host) : addresses.every((each) => down.has(each)))
     return { tone: "unknown", note: "last known" };
+  if (suspensionOf(name, host)) return { tone: "bad", note: "suspended" };
   if (conflicts.value.has(name)) return { tone: "bad", note: "conflict" };
   if (isCrashing(name, body, host)) return { tone: "bad", note: "keeps crashing" };
 

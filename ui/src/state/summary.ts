@@ -45,12 +45,23 @@ export function applicationState(name: string) {
   return status;
 }
 
+/** The suspensions by process. Supervisor's state of such a process remains RUNNING. */
+const suspensions = computed(
+  () => new Map(clusterSummary.value.suspensions?.map((each) => [each.namespec, each])),
+);
+
+/** Returns the suspension of a process on `host`, or on any host without one. */
+export function suspensionOf(name: string, host?: string) {
+  const found = suspensions.value.get(name);
+  return host && found?.address !== host ? undefined : found;
+}
+
 const healthOf = (body: ProcessBody) =>
   worstHealth(body.statename, health.get(namespecOf({ body })));
 
 /** Returns the state of a process with its health, such as "RUNNING (late)", and its tone. */
 export function stateOf(body: ProcessBody) {
-  const shown = healthOf(body)?.statename;
+  const shown = suspensionOf(namespecOf({ body })) ? "SUSPENDED" : healthOf(body)?.statename;
   return shown
     ? { name: `${body.statename} (${shown.toLowerCase()})`, tone: toneOf(shown) }
     : { name: body.statename, tone: toneOf(body.statename, body.expected_exit) };
@@ -61,6 +72,7 @@ export const hasFailed = ({ body }: ProcessStatus) => stateOf(body).tone === "ba
 /** Process counts by host and by application, and the failed processes, computed in one pass. */
 export const processCounts = computed(() => {
   void revision.value;
+  void suspensions.value;
   const names = processes.names.value;
   const byHost = new Map<string, number>();
   const byApplication = new Map<string, Counts>();
@@ -100,6 +112,7 @@ export function reasonOf({ body, facts }: ProcessStatus): string {
   const reason = facts?.reason ?? "";
   return (
     (body.statename === "EXITED" && exitText(facts) && `The process exited (${exitText(facts)})`) ||
+    suspensionOf(namespecOf({ body }))?.why ||
     healthOf(body)?.reason ||
     reason.charAt(0).toUpperCase() + reason.slice(1)
   );

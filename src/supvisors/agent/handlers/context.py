@@ -213,7 +213,13 @@ class CommandContext:
     def process_rule(self, group: str, name: str, rules: RuleBook | None = None) -> ProcessRule:
         """Return a process's rule as its sections modify it, under the active or other rules."""
         rule = (rules or self.rules).process(group, name)
-        return rule.for_sections(each.info for each in self.infos(f"{group}:{name}"))
+        infos = [each.info for each in self.infos(f"{group}:{name}")]
+        rule = rule.for_sections(infos)
+
+        # The view is costly, and few programs need it.
+        if all(info.can_suspend for info in infos):
+            return rule
+        return rule.for_commands(infos, self.view.default_fence_s)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
-from supvisors.api.results import AssessmentBody, ClusterProblemBody, WarningBody
+from supvisors.api.results import AssessmentBody, ClusterProblemBody, SuspensionBody, WarningBody
 from supvisors.core import ClusterView
 from supvisors.core.explain.health import (
     PROBLEMS_MAX,
@@ -22,12 +22,18 @@ def health_fields(view: ClusterView) -> AssessmentBody:
     """Return the health statuses, `problems` and `warning_details` for a status or a summary."""
     health = assess_health(view)
     problems = group_problems(view)
-    return {
+    body: AssessmentBody = {
         "cluster_health": health.cluster.value,
         "application_health": {name: level.value for name, level in health.applications.items()},
         "problems": [_problem_body(each) for each in problems],
         "warning_details": _details(view.notices, problems),
     }
+    if view.suspensions:
+        body["suspensions"] = [
+            SuspensionBody(namespec=e.namespec, address=e.address, since_ms=e.since_ms, why=e.why)
+            for e in view.suspensions
+        ]
+    return body
 
 
 def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[Notice]) -> dict[str, Any]:

@@ -264,13 +264,14 @@ def metrics(
     """
     infos = snapshot.processes if snapshot is not None else ()
     runs = {report.namespec: report.run for report in snapshot.reports} if snapshot else {}
-    processes = [
-        (p.group, p.name, p.state is ProcessState.RUNNING, p.restarts, (p.exit or ExitFacts()).code)
-        for p in infos
-    ]
+    processes = []
     health = []
     for info in infos:
         run = runs.get(info.namespec)
+        is_up = info.state is ProcessState.RUNNING and not (run and run.suspended_ns)
+        exit_code = (info.exit or ExitFacts()).code
+        processes.append((info.group, info.name, is_up, info.restarts, exit_code))
+
         state, restarts = (run.health, run.health_restarts) if run else (HealthState.NONE, 0)
         rule = rules.process(info.group, info.name)
         if state or rule.readiness or rule.liveness or rule.memory_limit_bytes:

@@ -84,6 +84,7 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> results.ProcessRule
         "apart": rule.apart,
         "schedule": rule.schedule,
         "timezone": rule.timezone,
+        "suspends": rule.suspends,
         "requires": list(rule.requires),
     }
 

@@ -24,6 +24,7 @@ from supvisors.core.explain.dry_run import (
     DryRunOutcome,
     PlannedCommand,
     fencing_warning,
+    suspension_warning,
     try_loss,
     try_request,
 )
@@ -136,6 +137,8 @@ def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
         notes = [note] if name == context.view.master else []
         outcome = try_loss(context.view, context.snapshot, name)
         body = _with_fencing(context, _body(context, outcome, *notes), {name})
+        if warning := suspension_warning(context.view, context.snapshot, name):
+            body["warnings"] = [*body.get("warnings", ()), warning]
         return _with_standbys(context, body, name)
 
     return Computation(work)

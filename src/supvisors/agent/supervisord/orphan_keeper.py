@@ -475,5 +475,6 @@ class OrphanKeeper:
             kind=before.kind,
             start_mode=before.start_mode,
             rules=before.rules,
+            can_suspend=before.can_suspend,
         )
         self._handle_input(change)

@@ -84,6 +84,7 @@ class ProcessFrame(msgspec.Struct):
     digest: str = ""
     floating_ip: str = ""
     rules: LoadedRules | None = None
+    can_suspend: bool = True
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -390,6 +391,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         digest=after.digest if after is not None else "",
         floating_ip=after.floating_ip if after is not None else "",
         rules=after.rules if after is not None else None,
+        can_suspend=after is None or after.can_suspend,
     )
 
 
@@ -418,6 +420,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         digest=frame.digest,
         floating_ip=frame.floating_ip,
         rules=_rules(frame.rules),
+        can_suspend=frame.can_suspend,
     )
 
 

@@ -211,6 +211,8 @@ def _non_default_values(
     parts = []
     for element, default in defaults.items():
         value = rule[element]
+        if element == "self_fence" and rule.get("suspends"):
+            value = "suspend"
         if value == default:
             continue
         if isinstance(value, bool):

@@ -45,6 +45,7 @@ from supvisors.cli.show.health import (
     least_healthy_host,
     others_text,
     ready_text,
+    suspended_text,
 )
 from supvisors.cli.show.phrases import ago
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
@@ -282,6 +283,10 @@ def show_status(
         ),
     )
     _print_applications(console, found, hidden, show_all=show_all)
+
+    suspended: dict[str, dict[str, int]] = {}
+    for each in found.get("suspensions", []):
+        suspended.setdefault(each["namespec"], {})[each["address"]] = each["since_ms"]
     print_table(
         console,
         ("PROCESS", "STATE", "COPIES", "HOST", "PID", "UPTIME", ""),
@@ -297,6 +302,7 @@ def show_status(
                 body,
                 found["copies"].get(namespec_of(body)),
                 health.get(namespec_of(body), {}),
+                suspended.get(namespec_of(body), {}),
                 now_ms,
             )
         ),
@@ -414,11 +420,18 @@ def _health_by_process(found: StatusBody) -> dict[str, dict[str, HealthBody]]:
 
 
 def _process_cells(
-    body: ProcessBody, copies: CopiesBody | None, health: Mapping[str, HealthBody], now_ms: int
+    body: ProcessBody,
+    copies: CopiesBody | None,
+    health: Mapping[str, HealthBody],
+    suspended_ms: Mapping[str, int],
+    now_ms: int,
 ) -> Iterator[tuple[tuple[str | Text, ...], str]]:
     """Yield state, count, host, pid and uptime: for each copy, or once for the whole process.
 
     Each row comes with the reason for the health that its state shows, or ''.
+
+    Args:
+        suspended_ms: by host, since when the process is suspended there.
     """
     count = copies_text(copies)
     names = {host: each["statename"] for host, each in health.items()}
@@ -428,7 +441,10 @@ def _process_cells(
         host = copy["address"]
         state = state_text(copy)
         reason = ""
-        if is_health_shown(copy["statename"], names.get(host, "NONE")):
+        if host in suspended_ms:
+            state = suspended_text(copy["statename"])
+            reason = f"suspended {_age(suspended_ms[host], now_ms)}"
+        elif is_health_shown(copy["statename"], names.get(host, "NONE")):
             state = health_text(copy["statename"], names[host])
             reason = health[host]["reason"]
         yield (state, count, host, str(copy["pid"] or ""), uptime), reason
@@ -437,7 +453,10 @@ def _process_cells(
         location = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
         state = state_text(body, is_bad=not body["expected_exit"])
         reason = ""
-        if host := least_healthy_host(body["statename"], names):
+        if suspended_ms:
+            state = suspended_text(body["statename"])
+            reason = f"suspended {_age(min(suspended_ms.values()), now_ms)}"
+        elif host := least_healthy_host(body["statename"], names):
             state = health_text(body["statename"], names[host])
             reason = ": ".join(filter(None, (f"on {host}", health[host]["reason"])))
         yield (state, count, location, "", ""), reason

@@ -28,7 +28,7 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
-from supvisors.cli.show.health import health_text, is_health_shown
+from supvisors.cli.show.health import health_text, is_health_shown, suspended_text
 from supvisors.cli.show.tables import (
     MS_PER_S,
     date_text,
@@ -139,6 +139,9 @@ def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
 def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> None:
     """Print why a process is in its state, where it can start, and its recent state changes."""
     state = state_text(found, is_bad=not found["expected_exit"])
+    suspended = any(each["reason"] == "suspended" for each in found["slots"])
+    if suspended:
+        state = suspended_text(found["statename"])
     places = ", ".join(found["addresses"])
     console.print(
         Text.assemble(
@@ -150,7 +153,7 @@ def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> No
     )
     for label, text in why_lines(found):
         console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(text)))
-    _show_facts(console, facts)
+    _show_facts(console, facts, found["addresses"] if suspended else ())
     conditions = {"disabled": "yes, once it is enabled", "surplus": "yes, once it is scaled up"}
     may_start = conditions.get(found["wanted"], "yes")
     print_table(
@@ -196,7 +199,8 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
     for slot in found["slots"]:
         prefix = f"{slot['replica']}: " if slot["replica"] else ""
         why = with_details(slot["why"], slot["details"])
-        yield "state", f"{prefix}{slot['state'].replace('_', ' ')}: {why}"
+        state = "suspended" if slot["reason"] == "suspended" else slot["state"].replace("_", " ")
+        yield "state", f"{prefix}{state}: {why}"
         if slot["hint"]:
             yield "hint", slot["hint"]
     if not found["managed"] and not found["slots"] and found["wanted"] == "auto":
@@ -217,7 +221,9 @@ def _state_with_health(facts: FactsBody) -> Text:
     return state_text(facts, is_bad=not facts["expected"])
 
 
-def _show_facts(console: Console, found: Sequence[FactsBody]) -> None:
+def _show_facts(
+    console: Console, found: Sequence[FactsBody], suspended_on: Sequence[str] = ()
+) -> None:
     """Print a table of a process's state, pid, last exit and restart count on each host."""
     print_table(
         console,
@@ -225,7 +231,9 @@ def _show_facts(console: Console, found: Sequence[FactsBody]) -> None:
         (
             (
                 each["address"],
-                _state_with_health(each),
+                suspended_text(each["statename"])
+                if each["address"] in suspended_on
+                else _state_with_health(each),
                 str(each["pid"] or ""),
                 _describe_exit(each),
                 _run_time(each["run_time_ms"]),

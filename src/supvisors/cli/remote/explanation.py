@@ -39,6 +39,9 @@ _IN_PROGRESS: Final = frozenset(
     {"starting", "relocating", "stopping", "startable", "waiting_for_dependency"}
 )
 _HELD: Final = frozenset({"stopped_by_operator", "disabled", "stopped"})
+_FENCED_WITHOUT_MASTER: Final = (
+    "programs whose self_fence is auto or a number stop without a master, unless paused"
+)
 
 #: A label, such as "Cause", and its text.
 Line = tuple[str, str]
@@ -60,6 +63,12 @@ class Explanation:
         self._jobs = [each for each in self._status["jobs"] if each["namespec"] in self._processes]
         self._health = self._status["application_health"].get(self._application)
         self._problem = causes.problem_of(self._status, self._processes)
+        self._suspensions = [
+            each
+            for each in self._status.get("suspensions", [])
+            if each["namespec"] in self._processes
+            if self._processes[each["namespec"]]["addresses"] == [each["address"]]
+        ]
 
         members = causes.members_of(self._status, self._application)
         self._is_application = len(processes) > 1 and set(members) <= self._processes.keys()
@@ -73,6 +82,9 @@ class Explanation:
         )
 
     def _state(self) -> str:
+        if self._suspensions:
+            return causes.suspension_text(self._status, self._suspensions)
+
         where = f" on {listed(self._hosts)}" if self._hosts else ""
         if not self._is_application:
             states = listed((each["statename"] for each in self._processes.values()), "or")
@@ -88,6 +100,10 @@ class Explanation:
 
     def lines(self) -> Iterator[Line]:
         """Yield the rest of the output."""
+        if self._suspensions:
+            yield from self._about_suspension()
+            return
+
         masterless = causes.masterless_problem(self._status)
         if masterless is None:
             yield from self._own_lines()
@@ -102,7 +118,7 @@ class Explanation:
             yield from self._own_lines()
             yield "Warning", cause
             if self._hosts:
-                yield "Warning", "programs with self_fence stop without a master, unless paused"
+                yield "Warning", _FENCED_WITHOUT_MASTER
         else:
             yield from self._self_fencing()
             yield "Cause", cause
@@ -120,6 +136,14 @@ class Explanation:
             yield "Warning", text
 
     # --- the cause, and what happens next ------------------------------------------------------
+
+    def _about_suspension(self) -> Iterator[Line]:
+        first = self._suspensions[0]
+        yield "Cause", f"{first['why']}, so another host may start a replacement"
+        yield "Next", "it continues when the contact returns, or is killed if it has been replaced"
+        for problem in self._status["problems"]:
+            if problem["cause"] == "suspended" and problem["subject"] == f"host:{first['address']}":
+                yield "To do", problem["hint"]
 
     def _self_fencing(self) -> Iterator[Line]:
         facts = self._agent.get_process_facts(f"{self._application}:*")

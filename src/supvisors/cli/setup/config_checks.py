@@ -20,6 +20,7 @@ from supvisors.cli.setup.section import examine_section, stored_rules
 from supvisors.cli.setup.start_faults import start_faults
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems
+from supvisors.cli.setup.suspension import unsuspendable_programs
 from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
 from supvisors.domain.model import Topology
@@ -27,8 +28,8 @@ from supvisors.plugin.config.config_hook import FACTORY, PROGRAM_SECTION, SECTIO
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.rpc import access
 from supvisors.rules import ClusterRules
-from supvisors.rules.self_fence import auto_s
-from supvisors.rules.summary import describe_moves
+from supvisors.rules.self_fence import auto_s, default_fence_s
+from supvisors.rules.summary import describe_moves, describe_suspensions
 
 RPC_SECTION: Final = f"rpcinterface:{SECTION}"
 FACTORY_LINE: Final = f"{FACTORY_OPTION} = {FACTORY}"
@@ -153,7 +154,11 @@ def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) 
         )
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
     may_skip_checks = any(check_command_warnings(reading, rules))
-    return tuple(describe_moves(rules, kinds, may_skip_checks=may_skip_checks))
+    fence_s = default_fence_s(settings) if settings is not None else 0
+    return (
+        *describe_moves(rules, kinds, may_skip_checks=may_skip_checks),
+        *describe_suspensions(rules, kinds, unsuspendable_programs(reading), fence_s),
+    )
 
 
 def _findings(

@@ -7,7 +7,7 @@ chooses among them and puts them into sentences.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from supvisors.cli.remote.names import namespec_of
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         IntentBody,
         PlanBody,
         StatusBody,
+        SuspensionBody,
         WarningBody,
     )
 
@@ -61,6 +62,14 @@ def headline(status: StatusBody, part: StatusBody) -> str:
     Args:
         part: the part of `status` that the operator has asked for.
     """
+    # A copy whose replacement works leaves its application Healthy.
+    failed = {*_applications_at(part, "Down"), *_applications_at(part, "Degraded")}
+    suspended = [
+        e for e in status.get("suspensions", []) if application_of(e["namespec"]) in failed
+    ]
+    if suspended:
+        return f"{suspension_text(status, suspended)}, because {suspended[0]['why']}."
+
     if masterless := masterless_problem(status):
         waiting = set(map(application_of, awaiting_master(status)))
         down = [name for name in _applications_at(part, "Down") if name in waiting]
@@ -81,6 +90,19 @@ def headline(status: StatusBody, part: StatusBody) -> str:
     if status["problems"]:
         return "This selection has no problems, but 'supvisors status' shows others."
     return _without_problems(status)
+
+
+def suspension_text(status: StatusBody, suspensions: Sequence[SuspensionBody]) -> str:
+    """Return a clause such as "shop was suspended on alpha 12 s ago" for the first host."""
+    host = suspensions[0]["address"]
+    own = {each["namespec"]: each["since_ms"] for each in suspensions if each["address"] == host}
+
+    # An application is named only if none of its processes still works.
+    alive = (namespec_of(each) for each in status["processes"] if each["addresses"])
+    working = {application_of(name) for name in alive if name not in own}
+    names = {name if application_of(name) in working else application_of(name) for name in own}
+    age = ago(min(own.values()), status["now_ms"])
+    return f"{with_verb(sorted(names), 'was', 'were')} suspended on {host} {age}"
 
 
 def masterless_problem(status: StatusBody) -> ClusterProblemBody | None:

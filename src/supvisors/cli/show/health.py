@@ -41,6 +41,11 @@ def health_text(statename: str, health: str) -> Text:
     return Text(f"{statename} ({health.lower()})", BAD if health in FAILED_HEALTH_NAMES else BUSY)
 
 
+def suspended_text(statename: str) -> Text:
+    """Return the state of a process that its host has suspended."""
+    return Text(f"{statename} (suspended)", BAD)
+
+
 def copies_text(copies: CopyCountsBody | None) -> Text:
     """Format the agent's count of running and expected copies; None means that it is unknown."""
     if not copies:

@@ -157,6 +157,11 @@ class ClusterModel:
         names = {host: each.state.name for host, each in by_host.items()}
         return by_host.get(least_healthy_host(statename, names))
 
+    def suspension_of(self, name: str) -> str:
+        """Return why a process is suspended, or '' if it is not."""
+        suspensions = () if self.summary_problem else self.summary.get("suspensions", ())
+        return next((each["why"] for each in suspensions if each["namespec"] == name), "")
+
     def health_level(self, application: str = "") -> str:
         """Return the health status of an application or else of the cluster; '' if unknown."""
         if self.summary_problem:

@@ -14,7 +14,7 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.cli.show.health import copies_text, health_text
+from supvisors.cli.show.health import copies_text, health_text, suspended_text
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.text import (
     LAST_KNOWN,
@@ -334,7 +334,11 @@ class ProcessRows(ViewTable[str]):
         date_s = status.last_event_time_s
         state = state_span(status.state, status.expected_exit)
         remark = exit_text(facts)
-        if (health := model.health_of(row)) is not None:
+        if why := model.suspension_of(row):
+            text = suspended_text(status.state.name)
+            state = f"✕ {text.plain}", str(text.style)
+            remark = why
+        elif (health := model.health_of(row)) is not None:
             text = health_text(status.state.name, health.state.name)
             state = (
                 f"{'✕' if health.state in FAILED_HEALTH else '◐'} {text.plain}",

@@ -372,7 +372,7 @@ class Leadership:
             return Notice(
                 "no_quorum",
                 f"no quorum: only {count} of {voter_count} hosts can be reached and {quorum} are "
-                "needed, so there is no master, and automatic starts and failover are suspended",
+                "needed, so there is no master, and there are no automatic starts or failovers",
                 "bring the missing hosts back. If they are switched off, run 'supvisors cluster "
                 "recover' to continue without them",
             )

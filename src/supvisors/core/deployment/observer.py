@@ -120,6 +120,16 @@ class ProgramObserver:
                 dependent.add(host)
         return dependent
 
+    def _awaits_fence(self, outcome: SlotOutcome) -> bool:
+        """Return whether a host has yet to apply a new `self_fence`, and can do so now."""
+        slot = outcome.slot
+        for command in outcome.commands:
+            if command.action == "self_fence":
+                # A member keeps `auto` for `docker run` until its own turn replaces that command.
+                info = self._processes.info_at(slot.namespec, command.run.address)
+                return not slot.rule.suspends or info is None or info.can_suspend
+        return False
+
     def pending_start(self, groups: Iterable[str]) -> str:
         """Return a phrase such as "shop:web to start" for a start that is due, or ''."""
         for outcome in self._outcomes(groups):
@@ -131,7 +141,7 @@ class ProgramObserver:
                 return f"{namespec} to start"
 
             # A release that adds a floating address has not succeeded until all is fenced.
-            if any(command.action == "self_fence" for command in outcome.commands):
+            if self._awaits_fence(outcome):
                 return f"{namespec} to get its new self_fence"
 
             # A new program may need one that a later host adds, but a stopped one must return.

@@ -202,7 +202,7 @@ def why_no_master(coordinator: Coordinator) -> Notice:
     if membership.is_nats_down:
         return Notice(
             "no_nats_server",
-            "no master: no NATS server responds, so automatic starts and failover are suspended",
+            "no master: no NATS server responds, so there are no automatic starts or failovers",
             "check the NATS servers and the network",
         )
 

@@ -50,6 +50,7 @@ from supvisors.domain.model import (
     namespec,
 )
 from supvisors.domain.notice import with_details
+from supvisors.domain.permits import needed_of
 from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
@@ -257,6 +258,35 @@ def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) 
         f"self-fencing would stop {', '.join(names)}. Hint: before you switch off another host, "
         f"run 'supvisors pause {' '.join(names)}'"
     )
+
+
+def suspension_warning(view: ClusterView, snapshot: SnapshotSource, lost: str) -> str:
+    """Return a warning if the remaining hosts would suspend programs after a sudden loss, or ''.
+
+    An orderly shutdown needs none, because it leaves those hosts a standing permit.
+    """
+    left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - {lost}
+    if len(left.intersection(view.voters)) >= needed_of(len(view.voters)):
+        return ""
+
+    cluster, applications = snapshot(None)
+    names = [
+        each.record.name
+        for each in applications
+        if any(_would_be_suspended(slot, left) for slot in each.slots)
+    ]
+    if not names or not cluster.has_permits:
+        return ""
+    return (
+        f"if {lost} fails, too few directors are left, so {', '.join(names)} would be suspended "
+        "until one returns. An orderly shutdown suspends nothing"
+    )
+
+
+def _would_be_suspended(slot: Slot, hosts: Set[str]) -> bool:
+    can_move = slot.rule.suspends and not slot.desired.is_paused
+    runs = (run for run in slot.live_runs if run.address in hosts)
+    return can_move and any(set(slot.candidates) - {run.address} for run in runs)
 
 
 def _why_no_master(view: ClusterView, lost: Set[str]) -> str:

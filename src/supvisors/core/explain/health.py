@@ -356,7 +356,7 @@ def _title(first: Finding, affected: Sequence[Finding]) -> str:
 
     # The cause is a host.
     lost = [each for each in affected if first.host and each.lost_with]
-    if lost:
+    if lost and first.cause is not ProblemCause.SUSPENDED:
         title += f": {_describe_lost(lost)}"
 
     if blocked := len(affected) - len(lost) - len(own):

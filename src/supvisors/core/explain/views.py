@@ -15,6 +15,7 @@ from supvisors.core.explain.plans import Plans
 from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
 from supvisors.core.explain.progress import ProgressTracker
 from supvisors.core.explain.standbys import StandbyViews
+from supvisors.core.explain.suspensions import Suspensions
 from supvisors.core.protocol.records import (
     APPLICATION_STARTS,
     Cause,
@@ -81,7 +82,7 @@ class Views:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
         jobs: returns the statuses of the scheduled jobs.
-        diagnosis, standbys: the sources of the warnings.
+        diagnosis, standbys, suspensions: the sources of the warnings.
         revision: increases whenever an outcome, a deployment or `is_current` changes.
     """
 
@@ -106,6 +107,7 @@ class Views:
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
         self.standbys = StandbyViews(slots, control_loop)
+        self.suspensions = Suspensions(shared)
 
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, SlotOutcome] = {}
@@ -393,7 +395,7 @@ class Views:
 
         cluster = self.cluster()
         described = self.outcomes(namespec, _HELD_BY_OTHERS)
-        statuses = tuple(self.status(cluster, each) for each in described)
+        statuses = tuple(self._explained(cluster, each) for each in described)
         places = tuple(
             (address.name, self._why_not_on(cluster, process, address))
             for address in self._addresses
@@ -470,8 +472,19 @@ class Views:
         cluster = self.cluster()
         names = (each.namespec for each in self._processes.members(name) if each.status is not None)
         return {
-            each: self.status(cluster, worst[each]) if each in worst else None for each in names
+            each: self._explained(cluster, worst[each]) if each in worst else None for each in names
         }
+
+    def _explained(self, cluster: Cluster, outcome: SlotOutcome) -> SlotStatus:
+        """Return the status for `why`. To the reconciler, a suspended run is one that works."""
+        slot = outcome.slot
+        run = slot.active_run
+        suspension = self.suspensions.of(slot.namespec, run.address) if run else None
+        if suspension is None:
+            return self.status(cluster, outcome)
+        text = self.suspensions.describe(suspension)
+        hint = "run 'supvisors status' to see which hosts are missing"
+        return SlotStatus(slot.replica, State.WAITING, "suspended", text, hint, suspension.address)
 
     def status(self, cluster: Cluster, outcome: SlotOutcome) -> SlotStatus:
         """Return the state of a program or replica, with its explanation."""

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.cluster.acknowledgements import Acknowledgements
+from supvisors.core.cluster.acknowledgements import VOTERS_MIN, Acknowledgements
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -73,6 +73,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     StartingStrategy,
     SupvisorsState,
+    Topology,
     application_of,
 )
 from supvisors.domain.runs import BY_SHUTDOWN
@@ -506,8 +507,23 @@ class Orchestrator:
             request = Request("apply_rules", rules=self.rules.stored)
             self._coordinator.calls.call(master, "request", "", "", ignore_result, request=request)
 
+    def _follow_default_fence(self) -> None:
+        """Give `auto` to the programs that cannot be suspended, if the others are suspended."""
+        coordinator = self._coordinator
+        is_fenced = self.acknowledgements.is_enabled
+
+        # A member does not know the voters, and must arrive at the same rule as the master.
+        if coordinator.topology is not Topology.MESH:
+            is_fenced = len(coordinator.quorum.directors) >= VOTERS_MIN
+
+        fence_s = self._shared.auto_fence_s if is_fenced else 0
+        for namespec in self._shared.processes.set_default_fence(fence_s):
+            if not self._is_member:
+                self.control_loop.mark_program(namespec)
+
     def _collect_changes(self) -> None:
         self._follow_rules()
+        self._follow_default_fence()
         for address, namespec in self._shared.processes.take_listed():
             self._handle_listing_change(address, namespec)
 
@@ -516,6 +532,7 @@ class Orchestrator:
         if self._shared.reports.has_changes:
             changes = self._shared.reports.take_changes()
             self._exchange.handle_reports(changes)
+            self.views.suspensions.follow(changes)
             if not self._is_member:
                 for namespec, host in changes:
                     self.standbys.note_report(namespec, host)

@@ -404,4 +404,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         digest=before.digest if before is not None else "",
         floating_ip=before.floating_ip if before is not None else "",
         rules=before.rules if before is not None else None,
+        can_suspend=before is None or before.can_suspend,
     )

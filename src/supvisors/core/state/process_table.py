@@ -82,6 +82,7 @@ class ProcessTable:
         conflicts: the processes that run on more hosts than their rule allows.
         reports: the hosts' reports. A change must be applied to them before it is applied to the
             table.
+        default_fence_s: the `self_fence` of a program that cannot be suspended.
     """
 
     def __init__(
@@ -103,6 +104,7 @@ class ProcessTable:
         self._health_changes: dict[Process, dict[Address, None]] = {}
         self._rule_changes: set[Process] = set()
         self.reports = Reports()
+        self.default_fence_s = 0
         self.conflicts: set[Process] = set()
 
         #: Only processes that have crashed recently have an entry.
@@ -178,6 +180,20 @@ class ProcessTable:
                 self._loadings[address] += process.rule.expected_loading
                 self._managed_runs[address] += process.managed
             self._update_conflict(process)
+
+    def set_default_fence(self, fence_s: int) -> list[str]:
+        """Change `default_fence_s`, and return the namespecs of the processes with a new rule."""
+        if fence_s == self.default_fence_s:
+            return []
+        self.default_fence_s = fence_s
+
+        changed = []
+        for process in self:
+            if process.managed and (rule := self._current_rule(process)) != process.rule:
+                process.rule = rule
+                self._touch(process)
+                changed.append(process.namespec)
+        return changed
 
     def health(self) -> tuple[HealthStatus, ...]:
         """Return the published health that is not NONE, by process and in address list order."""
@@ -427,7 +443,9 @@ class ProcessTable:
         """Store or remove a process's state on a host, and update the host's load and conflicts."""
         before = process.infos.get(address)
         change = process.put(address, info)
-        if process.managed and (before and before.start_mode) is not (info and info.start_mode):
+        has_other_mode = (before and before.start_mode) is not (info and info.start_mode)
+        has_other_command = (before and before.can_suspend) is not (info and info.can_suspend)
+        if process.managed and (has_other_mode or has_other_command):
             self._follow_sections(process)
 
         self._loadings[address] += change * process.rule.expected_loading
@@ -452,7 +470,8 @@ class ProcessTable:
 
     def _current_rule(self, process: Process) -> ProcessRule:
         rule = self._rules.process(process.group, process.name)
-        return rule.for_sections(process.infos.values())
+        infos = process.infos.values()
+        return rule.for_sections(infos).for_commands(infos, self.default_fence_s)
 
     def _follow_sections(self, process: Process) -> None:
         """Update a process's rule after a host has added, changed or removed its section."""

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import re
 from typing import Final
 
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.options import ProcessConfig
 
+from supvisors.domain.remote_clients import obstacle_to_suspension
 from supvisors.domain.runs import ProgramKind
 
 _FLOATING_IP: Final = re.compile(r"""(^|[\s/'"])supvisors(-|\.floating_)ip['"]?\s""")
@@ -22,6 +24,11 @@ def kind_of(config: ProcessConfig) -> ProgramKind:
     if may_exit_at_once or not config.autorestart:
         return ProgramKind.ONE_SHOT
     return ProgramKind.SERVER
+
+
+def can_suspend(config: ProcessConfig) -> bool:
+    """Return whether a signal from this supervisord would halt the work of a program."""
+    return not obstacle_to_suspension(config.command or "", is_root=os.geteuid() == 0)
 
 
 def floating_ip_of(config: ProcessConfig) -> str:

@@ -18,7 +18,7 @@ from supervisor.states import ProcessStates
 from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config.config_hook import index_of, section_of
 from supvisors.plugin.config.definitions import digest_of
-from supvisors.plugin.config.program_kind import floating_ip_of, kind_of
+from supvisors.plugin.config.program_kind import can_suspend, floating_ip_of, kind_of
 from supvisors.plugin.config.rule_sections import loaded_rules_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import (
@@ -328,6 +328,7 @@ def _process_frame(hooks: ProcessHooks, digest: str) -> dict[str, Any]:
         "digest": digest,
         "floating_ip": floating_ip_of(config),
         "rules": rules and asdict(rules),
+        "can_suspend": can_suspend(config),
     }
 
 

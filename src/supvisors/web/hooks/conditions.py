@@ -13,6 +13,7 @@ from supvisors.domain.notice import (
     HTTP_NOT_ANSWERING,
     JOB_CODES,
     PROBLEM_OF_PHASE,
+    PROGRAMS_SUSPENDED,
     REPORTED_BY,
     Notice,
     by_id,
@@ -318,6 +319,10 @@ def _describe(application: str, problem: Mapping[str, Any], summary: ClusterSumm
         # The application is about to move, and whoever is woken may want it to go now or to stay.
         is_waiting = any(each["command"] == "move_process" for each in problem["actions"])
         return f"{text}. Hint: {problem['hint']}" if is_waiting else text
+
+    # The host itself works, and is usually the one that sends this alert.
+    if problem["code"] == PROGRAMS_SUSPENDED:
+        return str(problem["reason"].removesuffix("."))
 
     event = _HOST_EVENTS.get(problem["code"], "{} is unavailable").format(host)
     processes = _processes_of(application, problem)

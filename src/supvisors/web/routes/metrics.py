@@ -104,7 +104,14 @@ METRICS: Final = {
         "1 for each host that is not a ready standby, with the reason; at most 20 per application.",
     ),
     "processes": ("application state", "Number of processes of each application in each state."),
-    "process_up": ("application process", "1 if the process is RUNNING on this host, otherwise 0."),
+    "process_up": (
+        "application process",
+        "1 if the process is RUNNING on this host and is not suspended, otherwise 0.",
+    ),
+    "process_suspended_seconds": (
+        "application process address",
+        "For how long a host has kept the process suspended. Only suspended processes are listed.",
+    ),
     "process_restarts_total": (
         "application process",
         "Automatic restarts and retries on this host. Any other start resets the count.",
@@ -197,7 +204,7 @@ def _standby_samples(summary: ClusterSummary) -> Iterator[Sample]:
 
 
 def _operation_samples(summary: ClusterSummary) -> Iterator[Sample]:
-    """Yield the samples about pauses, warnings and deployments."""
+    """Yield the samples about pauses, warnings, suspensions and deployments."""
     paused = paused_applications(summary)
     for name in summary.application_health:
         yield "application_paused", name in paused, name
@@ -207,6 +214,11 @@ def _operation_samples(summary: ClusterSummary) -> Iterator[Sample]:
         each["code"] for each in summary.warning_details if application_of(each) not in paused
     )
     yield from (("warnings_by_code", count, code) for code, count in codes.items())
+
+    for suspension in summary.suspensions:
+        application, _, name = suspension["namespec"].partition(":")
+        lasted_s = max(0, now_ms() - suspension["since_ms"]) / 1000
+        yield "process_suspended_seconds", lasted_s, application, name, suspension["address"]
 
     states = Counter({"running": 0})
     states.update(each["state"] for each in summary.deployments)

@@ -78,6 +78,7 @@ RULE_WORDS = {
     "apart": "pair",
     "schedule": "",
     "timezone": "UTC",
+    "suspends": False,
     "requires": ["store"],
 }
 APPLICATION_WORDS = {
@@ -147,7 +148,8 @@ def test_get_process_rules_returns_one_rule_per_process_of_a_group() -> None:
 def test_rule_keys_match_the_element_names_of_the_rules_file() -> None:
     assert {row.field for row in APPLICATION_ELEMENTS} == set(APPLICATION_WORDS)
     elements = {row.field for row in PROGRAM_ELEMENTS}.union(CHECK_ELEMENTS)
-    assert elements - {"reference"} == set(RULE_WORDS)
+    # `self_fence` is published as a number, so its value `suspend` has a key of its own.
+    assert (elements - {"reference"}) | {"suspends"} == set(RULE_WORDS)
 
 
 INFOS = (

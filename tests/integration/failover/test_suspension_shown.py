@@ -1,0 +1,54 @@
+"""A real suspension, as the commands of Supvisors and of Supervisor show it."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+from tests.support.cli.harness import run
+from tests.support.live.cluster import QUICK, cluster
+from tests.support.live.harness import wait_for
+from tests.support.messages import assert_mentions
+
+PROGRAMS = """
+[program:shop]
+command = sleep 600
+failover = together
+startsecs = 2
+
+[program:tunnel]
+command = sh -c 'exec %(here)s/ssh 600'
+failover = together
+startsecs = 0
+"""
+
+
+def test_every_command_shows_a_suspension_and_a_client_gets_auto(tmp_path: Path) -> None:
+    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    with cluster(tmp_path, options=options, programs=PROGRAMS) as hosts:
+        for each in hosts.by_name.values():
+            (each.directory / "ssh").symlink_to(shutil.which("sleep") or "")
+        hosts.start()
+
+        def home(program: str) -> str:
+            states = {name: each.info(program)["statename"] for name, each in hosts.by_name.items()}
+            return next((name for name in states if states[name] == "RUNNING"), "")
+
+        name = wait_for(lambda: home("shop"), "shop runs")
+        host = hosts.by_name[name]
+        wait_for(lambda: home("tunnel"), "tunnel runs")
+        (rule,) = host.rpc().supvisors.get_process_rules("tunnel:tunnel")
+        assert (rule["self_fence"], rule["suspends"]) == (9, False)
+
+        hosts.kill_host(*hosts.others(name))
+        wait_for(lambda: hosts.warnings_with(name, "programs_suspended"), "shop is suspended")
+        wait_for(lambda: not hosts.status(name)["master"], "there is no master")
+        status = run("status", "-c", host.conf).stdout
+        assert_mentions(status, f"shop was suspended on {name}", "RUNNING (suspended)", "recover")
+        why = run("why", "shop", "-c", host.conf).stdout
+        assert_mentions(why, f"shop was suspended on {name}", "directors", "cluster recover")
+        assert "RUNNING (suspended)" in run("why", "shop", "--verbose", "-c", host.conf).stdout
+        assert f"{name} suspended shop:shop" in run("history", "-c", host.conf).stdout
+
+        host.ctl("stop", "supvisors")
+        assert_mentions(host.ctl("status", "shop"), "RUNNING", "SUSPENDED for", "directors")
