@@ -59,7 +59,10 @@ ALLOWED = {
     "text": _allow(),
     "files": _allow(),
     "formats": _allow("domain.notice files"),
-    "supervision": _allow("files text domain.patterns domain.permits domain.runs domain.sections"),
+    "supervision": _allow(
+        "files text domain.patterns domain.permits domain.remote_clients domain.runs "
+        "domain.sections"
+    ),
     "config": _allow(
         "domain files text supervision", standard=PURE | {"hashlib", "shlex", "urllib"}
     ),

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.core.explain.health import assess_health
 from supvisors.core.orchestration.revocations import RECONNECT_WAIT_S
-from supvisors.domain.model import Topology
+from supvisors.domain.model import HealthLevel, Topology
 from tests.support.checker.history import Ending
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
@@ -92,7 +93,19 @@ def test_standbys_that_return_do_not_replace_a_host_with_a_standing_permit() -> 
         Fault(FAULT_S + 5, "shut down", ("beta",), 15.0),
         Fault(FAULT_S + 10, "cut off", ("gamma",), 70.0),
     )
+    shown = []
+
+    def look() -> None:
+        for name in "alpha", "beta":
+            agent = world.hosts[name].agent
+            assert agent is not None
+            view = agent.view
+            has_warning = any("--confirm-off gamma" in each.hint for each in view.notices)
+            shown.append((has_warning, assess_health(view).applications["shop"]))
+
+    world.scheduler.schedule(FAULT_S + 70, look)
     assert hosts_of_runs(world) == ["gamma"]
+    assert shown == [(True, HealthLevel.DOWN)] * 2
     assert not world.guards.suspensions
     assert not any(host.standing_permits for host in world.hosts.values())
 

@@ -26,8 +26,8 @@ class PermitConfig:
         permit_s: for how long an acknowledgement counts, from when it was asked for.
         needed: how many voters must acknowledge a host, or 0 if the cluster uses no permits. It is
             None on a member, which learns it from the acknowledgements.
-        is_voter: this host acknowledges other hosts, and itself.
-        directors: the other hosts that this one asks.
+        is_voter: this host acknowledges the other hosts.
+        directors: the other voters, which this host asks. A member lists all directors.
         blocked: those whose agents are in contact although their guards do not answer.
         secrets: by host, the key of its requests.
         refused: the hosts whose permits the master has revoked.
@@ -41,6 +41,11 @@ class PermitConfig:
     blocked: tuple[str, ...] = ()
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     refused: tuple[str, ...] = ()
+
+    def needed_by(self, host: str) -> int:
+        """Return how many other hosts must acknowledge a host. A voter counts for itself."""
+        is_voter = self.is_voter if host == self.name else host in self.directors
+        return max(0, (self.needed or 0) - is_voter)
 
 
 def needed_of(voter_count: int) -> int:

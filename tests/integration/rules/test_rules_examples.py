@@ -41,11 +41,15 @@ def _as_xml(element: Element) -> str:
     return f"<{element.tag}{attributes}>{content}</{element.tag}>"
 
 
-def _rules_of_options(text: str) -> str:
-    """Return the rules file that is equivalent to the options in Supervisor's sections."""
+def _read(text: str) -> supervisor_conf.ParsedConf:
     with tempfile.NamedTemporaryFile("w", buffering=1) as file:
         file.write(BASE.format(user=0) + re.sub(r"(?m)^(user|stdout_logfile) .*", "", text))
-        ((name, sections),) = supervisor_conf.read(file.name).rule_sections.items()
+        return supervisor_conf.read(file.name)
+
+
+def _rules_of_options(text: str) -> str:
+    """Return the rules file that is equivalent to the options in Supervisor's sections."""
+    ((name, sections),) = _read(text).rule_sections.items()
     return f"<root>{_as_xml(application_element(name, sections, Diagnostics(name)))}</root>"
 
 
@@ -256,15 +260,16 @@ OPTIONS = re.findall(
 )
 
 
-def _rules_with(option: str, section: str, failover: str = "spread") -> tuple[Any, Any]:
-    """Return the rules of a group and of its program, after adding an option to one of them."""
+def _rules_with(option: str, section: str, failover: str = "spread") -> tuple[Any, Any, Any]:
+    """Return the rules of a group and of its program, and its processes, with another option."""
     lines = {
         "group": f"[group:shop]\nprograms = web\nfailover = {failover}\n",
         "program": "[program:web]\ncommand = true\n",
     }
     lines[section] += f"{option}\n"
-    rules, _ = parse_rules(_rules_of_options("".join(lines.values())).encode(), "rules", HOSTS)
-    return rules.application("shop"), rules.process("shop", "web")
+    text = "".join(lines.values())
+    rules, _ = parse_rules(_rules_of_options(text).encode(), "rules", HOSTS)
+    return rules.application("shop"), rules.process("shop", "web"), _read(text).processes
 
 
 def test_reference_lists_every_option_with_its_sections() -> None:
@@ -289,7 +294,9 @@ def test_documented_example_changes_the_rules_and_the_default_does_not(
     assert _rules_with(example, section, failover) != plain
     if name == "start_sequence":
         # Writing this default has an effect of its own: it overrides `autostart = false`.
-        assert {f"`{rule.start_sequence}`" for rule in plain} == {default}
+        assert {f"`{rule.start_sequence}`" for rule in plain[:2]} == {default}
+    elif name == "self_fence":
+        assert plain[1].suspends
     elif value := re.match(r"`(.+?)`", default):
         assert _rules_with(f"{name} = {value[1]}", section, failover) == plain
 

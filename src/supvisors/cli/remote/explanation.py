@@ -340,6 +340,8 @@ def _outlook(slot: SlotBody) -> Iterator[Line]:
         yield "Next", "Supvisors keeps trying to start it"
     elif slot["state"] in ("blocked_by_failure", "unschedulable"):
         yield "Next", "it starts by itself as soon as it can"
+    elif slot["reason"] == "fencing":
+        yield "Next", "it starts by itself once the old copy is known not to work"
     elif slot["state"] in _IN_PROGRESS:
         yield "Next", "Supvisors continues by itself"
 

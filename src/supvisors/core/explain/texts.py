@@ -196,17 +196,9 @@ _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reaso
 _WITHOUT_HOST: Final = frozenset({Reason.HOST_LOST, Reason.HOST_SHUT_DOWN, Reason.NO_HOST_FITS})
 _PLACES: Final = "run 'supvisors why {name} --verbose' to see where it may run"
 _UNTIL_SUSPENDED: Final = "it can start elsewhere when the copy on {subject} must be suspended"
-_PERMIT_WAITS: Final = {
-    PermitWait.PROMISES: _UNTIL_SUSPENDED,
-    PermitWait.EXPIRY: _UNTIL_SUSPENDED,
-    PermitWait.RECONNECTION: (
-        "it waits up to 45 s for {subject}, because the network has only just returned"
-    ),
-    PermitWait.STANDING: (
-        "it is not started elsewhere, because {subject} was left to run it while the other "
-        "directors were shut down"
-    ),
-}
+_UNTIL_RECONNECTED: Final = (
+    "it waits up to 45 s for {subject}, because the network has only just returned"
+)
 _FENCED: Final = "self_fence stopped it when {subject} lost contact, and it is not moved {policy}"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
@@ -492,11 +484,14 @@ def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
     run = slot.run
 
     if reason in _WITHOUT_HOST and slot.awaits_confirmation:
-        return "it is not started elsewhere, because it may still run on {host} after its pause"
+        return (
+            "it is not started elsewhere, because it may still run on {host} after its pause, or "
+            "after a shutdown of the other hosts"
+        )
     if reason is Reason.HOST_LOST and run is not None and run.phase is Phase.FENCED:
         return _FENCED
-    if (permit := cluster.host(outcome.status.subject).permit) and reason is Reason.FENCING:
-        return _PERMIT_WAITS[permit.wait] if slot.rule.suspends else _texts(outcome.status)[0]
+    if reason is Reason.FENCING and slot.rule.suspends:
+        return _UNTIL_RECONNECTED if _awaits_reconnection(cluster, outcome) else _UNTIL_SUSPENDED
     if reason is Reason.NOT_REQUESTED and run is not None:
         return _NOT_STARTED if run.phase is Phase.START_FAILED else _ENDED
     if reason is Reason.RUNNING_JOB and slot.rule.schedule:
@@ -514,12 +509,9 @@ def _next_attempt(cluster: Cluster, status: Status) -> str:
     return f"in {math.ceil(status.deadline_s - cluster.now_s)} s"
 
 
-def _permit_hint(cluster: Cluster, slot: Slot, host: str) -> str:
-    permit = cluster.host(host).permit
-
-    # Only the master has the promises, so another director cannot tell if a permit is standing.
-    may_last = permit is not None and permit.wait is not PermitWait.EXPIRY
-    return f"if this lasts, {confirmation_hint(slot, host)}" if may_last else ""
+def _awaits_reconnection(cluster: Cluster, outcome: SlotOutcome) -> bool:
+    permit = cluster.host(outcome.status.subject).permit
+    return permit is not None and permit.wait is PermitWait.RECONNECTION
 
 
 def _fence_countdown(cluster: Cluster, run: RunRecord) -> str:
@@ -688,7 +680,8 @@ def hint(
     if outcome.status.reason in _WITHOUT_HOST and (release := release_hint(slot)):
         return release
     if outcome.status.reason is Reason.FENCING and slot.rule.suspends:
-        return _permit_hint(cluster, slot, outcome.status.subject)
+        is_long = _awaits_reconnection(cluster, outcome)
+        return confirmation_hint(slot, outcome.status.subject) if is_long else ""
     if outcome.status.state is State.UNSCHEDULABLE and (lack := _lack_hint(cluster, slot, info_at)):
         return lack
 

@@ -446,11 +446,15 @@ class Requests:
             yield DesiredState(name, resume=replace(cause, subject=name))
 
     def _awaiting_permit_of(self, host: str) -> Iterator[str]:
-        """Yield the applications that wait until the permit of a lost host has ended."""
+        """Yield the applications that wait because a lost host may still have a permit."""
         for name in self._control_loop.applications:
-            statuses = (each.own_status for each in self._control_loop.of_application(name))
-            if any(each.reason is Reason.FENCING and each.subject == host for each in statuses):
-                yield name
+            for each in self._control_loop.of_application(name):
+                run = each.slot.run
+                is_waiting = (
+                    each.slot.awaits_confirmation or each.own_status.reason is Reason.FENCING
+                )
+                if is_waiting and run is not None and run.address == host:
+                    yield name
 
     def _check_not_held(self, namespecs: Sequence[str], host: str) -> None:
         """Reject a move or a start on a host if a pause holds the program on another one."""

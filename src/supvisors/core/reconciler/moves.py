@@ -1216,6 +1216,10 @@ def after_survival(
     """
     record = application.record
 
+    # The other hosts have booted without this one, and have held the program for it.
+    if run.is_fence_suspended and record.cause.kind is CauseKind.COLD_START:
+        return replace(run, round=record.round)
+
     # The application has restarted for another reason, which applies to this run too.
     if run.round < record.retry_round or record.cause.kind not in _FAILOVERS:
         return run

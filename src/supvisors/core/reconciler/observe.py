@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.fence_changes import with_fence_change
-from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.model import Application, Cluster, HostState, PermitWait, Slot
 from supvisors.core.reconciler.move_after import reason_to_wait, with_times
 from supvisors.core.reconciler.moves import after_survival
 from supvisors.core.reconciler.pauses import with_suspension
@@ -146,7 +146,10 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
         return replace(_ended(cluster, record, phase), is_presumed=True)
 
-    if record.is_alive and host.is_gone and awaited_permit(cluster, slot, record) is None:
+    # A standing permit never ends, so `pauses.py` holds the program on its host instead.
+    permit = awaited_permit(cluster, slot, record)
+    is_over = permit is None or permit.wait is PermitWait.STANDING
+    if record.is_alive and host.is_gone and is_over:
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
         return replace(_ended(cluster, record, phase), is_presumed=True)
 

@@ -8,13 +8,15 @@ A pause has these effects on the master. The plugin's part follows from `Instruc
 
 The fencing of such a run is *suspended*. Its host may keep it running for any length of time
 without a master, and may not learn that the pause has ended. The program is therefore held on that
-host until the host has confirmed that end, or an operator confirms that the host is off.
+host until the host has confirmed that end, or an operator confirms that the host is off. The same
+applies to the programs of a lost host that has a standing permit; see docs/internals/permits.md.
 """
 
 from __future__ import annotations
 
 from supvisors.core.protocol.records import RunRecord
-from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.model import Application, Cluster, HostState, PermitWait, Slot
+from supvisors.core.reconciler.permits import awaited_permit
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
     Distribution,
@@ -107,6 +109,12 @@ def _is_suspended(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
     # A suspension outlasts its run, because `supervisorctl restart` needs no master.
     before = slot.run
     was_suspended = bool(before and before.is_fence_suspended and before.address == run.address)
+
+    # With a standing permit, too, its host may keep it running for any length of time.
+    permit = awaited_permit(cluster, slot, run)
+    if permit is not None and (was_suspended or permit.wait is PermitWait.STANDING):
+        return True
+
     if slot.desired.is_paused:
         return was_suspended or (run.is_alive and not run.self_fence_s)
     if not was_suspended:

@@ -290,7 +290,8 @@ class ProcessTable:
         # Without self-fencing, the two copies may really have run at the same time.
         report = self.reports.of_host(address.name).get(process.namespec)
         run = report.run if report is not None else None
-        if run is not None and (run.self_fence_s or not run.is_alive) and len(process.alive) > 1:
+        has_ceased = run is not None and (run.self_fence_s or run.suspended_ns or not run.is_alive)
+        if has_ceased and len(process.alive) > 1:
             self.presume_ended(address, process, presumed)
 
     def replace(

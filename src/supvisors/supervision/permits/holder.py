@@ -130,10 +130,10 @@ class PermitHolder:
         oldest_s = now_s - self._config.permit_s
         recent = [each for each in self._acknowledgements.values() if each.sent_s > oldest_s]
 
-        # The other directors may know of a change of the voters that a stopped agent has missed.
+        # The other directors may know of a change of the voters that this host's agent has missed.
         counts = [each.needed for each in recent]
         if self._config.needed is not None:
-            counts.append(self._config.needed)
+            counts.append(self._config.needed_by(self._config.name))
         self._needed = max(counts, default=self._needed)
         if not self._needed:
             self.is_armed = False
@@ -143,19 +143,16 @@ class PermitHolder:
         times_s = {name: each.sent_s for name, each in self._acknowledgements.items()}
         for name in self._standing:
             times_s[name] = max(times_s[name], self._shutdown_end_s)
-        times_s |= dict.fromkeys(self._always_acknowledging(), math.inf)
+        times_s |= dict.fromkeys(self.exempt, math.inf)
 
         latest_s = sorted(times_s.values(), reverse=True)
         self._renewed_s = latest_s[self._needed - 1] if len(latest_s) >= self._needed else -math.inf
         self.is_armed |= self._renewed_s > oldest_s
 
-    def _always_acknowledging(self) -> set[str]:
-        return self.exempt | {self._config.name} if self._config.is_voter else self.exempt
-
     def _follow_shutdowns(self, recent: list[Answer], now_s: float) -> None:
         """Ask for a standing permit if an orderly shutdown would leave too few directors."""
         staying = {each.director for each in recent if not each.is_leaving}
-        is_enough = len(staying | self._always_acknowledging()) >= self._needed
+        is_enough = len(staying | self.exempt) >= self._needed
         is_offered = any(each.is_leaving for each in recent)
 
         if is_enough or not (is_offered or self._standing):

@@ -81,7 +81,7 @@ class PermitIssuer:
         elif is_acknowledged and is_leaving:
             is_standing = self._grant_standing(host, request.standing_s)
 
-        needed = config.needed or 0
+        needed = config.needed_by(host)
         return Answer(
             host, config.name, request.sent_s, is_acknowledged, needed, is_leaving, is_standing
         )

@@ -37,7 +37,7 @@ class Answer(NamedTuple):
     """A director acknowledges or refuses the request that was sent at `sent_s`.
 
     Attributes:
-        needed: the director's `PermitConfig.needed`.
+        needed: the director's result of `PermitConfig.needed_by` for the host.
         is_leaving: its supervisord is shutting down.
         is_standing: it has stored the standing permit that the host has asked for.
     """

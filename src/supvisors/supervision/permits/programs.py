@@ -7,17 +7,14 @@ import os
 import signal
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from typing import Final
 
+from supvisors.domain.remote_clients import REMOTE_CLIENTS
 from supvisors.supervision.fence_guard import (
     GuardedProgram,
     close_harmlessly,
     send_signal,
     signalling_pipe,
 )
-
-#: The commands whose work is done by a process that is not their descendant.
-REMOTE_CLIENTS: Final = frozenset({"docker", "docker-compose", "podman", "nerdctl", "ssh"})
 
 
 class SuspendedPrograms:

@@ -26,7 +26,7 @@ def holder(config: PermitConfig = ALPHA) -> PermitHolder:
     return new
 
 
-def ack(director: str, sent_s: float, needed: int = 2, *, is_leaving: bool = False) -> Answer:
+def ack(director: str, sent_s: float, needed: int = 1, *, is_leaving: bool = False) -> Answer:
     return Answer("alpha", director, sent_s, True, needed, is_leaving, False)
 
 
@@ -68,13 +68,21 @@ def test_a_delayed_or_replayed_acknowledgement_renews_nothing() -> None:
 
 def test_a_member_needs_as_many_directors_as_they_say() -> None:
     member = holder(replace(ALPHA, needed=None, is_voter=False))
-    member.receive(ack("beta", 1.0), 1.0)
+    member.receive(ack("beta", 1.0, needed=2), 1.0)
     assert not member.is_armed
-    member.receive(ack("gamma", 2.0), 2.0)
+    member.receive(ack("gamma", 2.0, needed=2), 2.0)
     assert member.expires_s() == 4.5
 
     member.receive(ack("beta", 60.0, needed=0), 60.0)  # after `cluster recover`
     assert member.expires_s() == math.inf
+
+
+def test_a_promoted_host_counts_for_itself_only_once_the_directors_know_it_as_a_voter() -> None:
+    answer = issuer({}, replace(BETA, directors=("gamma", "delta"))).answer(request(1.0), 1.0)
+    assert answer is not None
+    host = holder()
+    host.receive(answer, 1.0)
+    assert not host.is_armed
 
 
 def test_a_recovery_ends_the_suspension() -> None:
