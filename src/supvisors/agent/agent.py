@@ -106,6 +106,9 @@ HEARTBEAT_PERIOD_S = 1.0
 #: How long the agent waits after a stop signal to receive supervisord's last records, and while
 #: the quorum needs its vote.
 LAST_RECORDS_TIMEOUT_S = 1.0
+#: How much longer one of two hosts waits to give up its vote. If it left before that, the other
+#: would need an operator to continue.
+HANDOVER_TIMEOUT_S = 4.0
 #: The delay between a change of this host's role and the restart, so that pending responses and
 #: heartbeats are still sent.
 ROLE_RESTART_DELAY_S = 1.0
@@ -559,7 +562,8 @@ class Agent:
         own = (*shared, *self._peers.warnings(view), *self._join_service.warnings())
         own = tuple(each.about(f"host:{view.local}") for each in own)
         notices = (*relay_warnings, *view.notices, *own, *self._rules.host_warnings())
-        return dataclasses.replace(view, notices=notices, notes=tuple(self._peers.engine.notes()))
+        notes = (*view.notes, *self._peers.engine.notes())
+        return dataclasses.replace(view, notices=notices, notes=notes)
 
     def _host_warnings(self) -> tuple[Notice, ...]:
         """Return the warnings about this host, which are shown on all hosts of the cluster."""
@@ -724,7 +728,13 @@ class Agent:
         host would learn when the programs have stopped.
         """
         is_early = self._core.is_shutting_down and not self._is_last_to_stop
-        if not is_early or self._orphan_keeper is not None:
+        if self._orphan_keeper is not None:
+            self._leave()
+        elif is_early:
+            return
+        elif self._core.is_handing_over:
+            self._loop.call_later(HANDOVER_TIMEOUT_S, self._leave)
+        else:
             self._leave()
 
     def _leave(self, with_supervisord: bool = False) -> None:

@@ -33,9 +33,6 @@ from supvisors.domain.model import (
 )
 from supvisors.supervision.state_dir import SYSTEM_DIRECTORY
 
-#: The default quorum is a majority from this number of hosts on, and 1 below it
-#: (docs/internals/semantics.md, section 4).
-MAJORITY_ADDRESS_COUNT: Final = 3
 _NATS_OPTIONS: Final = ("name", "credentials", "cert", "key", "ca")
 
 
@@ -238,8 +235,8 @@ def _core_as_directors(settings: Settings) -> Settings:
 
 
 def default_quorum(address_count: int) -> int:
-    """Return a majority if there are at least three hosts, and 1 otherwise."""
-    return address_count // 2 + 1 if address_count >= MAJORITY_ADDRESS_COUNT else 1
+    """Return a majority of the hosts, which is both of two."""
+    return address_count // 2 + 1
 
 
 def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
@@ -363,11 +360,10 @@ def _check_core(reader: SectionReader, values: Mapping[str, Any]) -> None:
             "requires an odd number"
         )
         reader.add_error("core", problem, "List three or five hosts")
-    elif len(core) == MAJORITY_ADDRESS_COUNT - 1:
+    elif len(core) == 2:
         problem = (
-            "a core of two hosts has no majority without one of them: with quorum = 1 (the "
-            "default) a network partition gives two masters, and with quorum = 2 the loss of "
-            "either host leaves none"
+            "a core of two hosts has no majority without one of them: by default the loss of "
+            "either host leaves no master, and with quorum = 1 a network partition gives two"
         )
         reader.add_warning("core", problem, "List three hosts")
 

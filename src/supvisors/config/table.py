@@ -358,12 +358,13 @@ OPTIONS: Final = (
         integer_kind(1, 1000, 1),
         None,
         "Number of directors needed for a master and its decisions.",
-        default_text="a majority of the directors; 1 in NATS mode or a mesh with fewer than three",
+        default_text="a majority of the directors, which is both of two; 1 in NATS mode",
         details=(
             "After a [network partition](behaviour.md#when-the-network-fails), a side with "
             "fewer directors than this number has no master. If `directors` is not set, every host "
             "is a director. The default does not count hosts that were shut down on purpose, as "
-            "long as three voters remain."
+            "long as three voters remain. One of [two hosts](behaviour.md#two-hosts) also "
+            "continues alone after the other has shut down."
         ),
     ),
     Option(

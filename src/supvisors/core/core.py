@@ -490,6 +490,11 @@ class Core:
         """Whether this host can finish shutting down, because the quorum no longer needs it."""
         return self._coordinator.store.may_exit
 
+    @property
+    def is_handing_over(self) -> bool:
+        """Whether this host is shutting down, and the other of its pair cannot yet go on alone."""
+        return self._coordinator.quorum.is_pair and not self.may_exit
+
     def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
         """Return the snapshot of a host's processes for a peer, or None if it is not ready.
 
@@ -625,6 +630,7 @@ class Core:
         if isinstance(command, ExtraArgsChanged):
             self._orchestrator.desired.limit_arguments(command.extra_args)
         elif isinstance(command, RecoverQuorum):
+            self._orchestrator.pair_jobs.write_off_partner()
             self._coordinator.recover()
         elif isinstance(command, SetAbsence):
             self._coordinator.absences.write(command.address, True, self._clock.wall_ns)

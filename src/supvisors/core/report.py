@@ -31,7 +31,7 @@ from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import in_order, reports_on
 from supvisors.core.view import ClusterView, Intent, LeaseState, ReachableDirector, Statuses
 from supvisors.domain.model import AddressState, AddressStatus
-from supvisors.domain.notice import Notice
+from supvisors.domain.notice import WITNESS_NOTE, Notice
 from supvisors.domain.runs import ENDED_RUNS_MAX
 
 #: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
@@ -396,6 +396,7 @@ class SelfReport:
             has_quorum=master is not None if is_member else self._coordinator.has_quorum,
             absences=self._absences.all(),
             rules=tuple(self._rules()),
+            notes=(WITNESS_NOTE,) if self._coordinator.quorum.is_pair else (),
             quorum=self._coordinator.quorum.size,
             voters=tuple(a.name for a in self._addresses.of(self._coordinator.quorum.voters)),
             needs_recovery=self._coordinator.needs_recovery,

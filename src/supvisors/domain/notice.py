@@ -37,6 +37,14 @@ _PHASES: Final = {
 #: The codes that are phases of one problem of their subject, each with the name of that problem.
 PROBLEM_OF_PHASE: Final = {code: name for name, codes in _PHASES.items() for code in codes.split()}
 
+#: What `status`, `check` and `join` say about two directors with the default quorum.
+WITNESS_NEEDED: Final = (
+    "only two hosts can become master, so an automatic failover needs a witness. If one of them "
+    "vanishes, the other takes nothing over until you run 'supvisors cluster recover'"
+)
+WITNESS_HINT: Final = "Add a third such host, which needs no programs"
+WITNESS_NOTE: Final = f"{WITNESS_NEEDED}. {WITNESS_HINT}"
+
 #: The warnings about a scheduled job, which matter less than a service or a host that is down now.
 JOB_CODES: Final = frozenset({"job_failed", "job_overdue", "job_delayed"})
 

@@ -32,6 +32,12 @@ def auto_s(settings: Settings) -> int:
     return _covering_s(settings, max(_detection_s(settings) + _OUTAGE_S, _RETRANSMISSION_S))
 
 
+def is_unfenced_pair(settings: Settings, host_count: int) -> bool:
+    """Return whether `self_fence` has no effect, as neither of two hosts replaces the other."""
+    is_default_mesh = settings.quorum_follows and settings.topology is Topology.MESH
+    return is_default_mesh and host_count == 2 and len(settings.voters) in (0, 2)
+
+
 def _detection_s(settings: Settings) -> float:
     timeout_s = settings.tick_period_s * settings.inactivity_ticks
     if settings.topology is Topology.NATS:

@@ -9,12 +9,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from supvisors.config import Settings
-from supvisors.config.settings import default_quorum
 from supvisors.domain.model import Topology
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
-from supvisors.rules.self_fence import AUTO, shortest_s
+from supvisors.rules.self_fence import AUTO, is_unfenced_pair, shortest_s
 
 
 def validate_rules(
@@ -53,10 +52,18 @@ def _check_self_fence(
             fix = f"Use auto or at least {min_s}, or lower tick_period or inactivity_ticks"
             found.add_error(line, path, problem, fix, str(seconds))
     count = len(settings.voters) or host_count
-    quorum = default_quorum(count) if settings.quorum_follows else settings.quorum
+    quorum = settings.quorum
     # A star always needs a majority, and in NATS mode the servers provide it.
-    if elements and settings.topology is Topology.MESH and 2 * quorum <= count:
-        line, path, seconds = elements[0]
+    if not elements or settings.topology is not Topology.MESH:
+        return
+
+    line, path, seconds = elements[0]
+    value = "auto" if seconds == AUTO else str(seconds)
+    if settings.quorum_follows and count == 2 and not is_unfenced_pair(settings, host_count):
+        problem = "there are two directors, so the loss of either would stop it on every host"
+        fix = "Name a third director, or turn self-fencing off with <self_fence>0</self_fence>"
+        found.add_error(line, path, problem, fix, value)
+    elif not settings.quorum_follows and 2 * quorum <= count:
         problem = (
             f"the quorum is {quorum} of {count} directors, so both sides of a network partition "
             "can have a master"
@@ -64,7 +71,7 @@ def _check_self_fence(
         fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
         if count == 2:
             fix += ". Or add a witness, or accept that risk with <self_fence>0</self_fence>"
-        found.add_error(line, path, problem, fix, "auto" if seconds == AUTO else str(seconds))
+        found.add_error(line, path, problem, fix, value)
 
 
 def _self_fence_elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:

@@ -111,12 +111,12 @@ class Configuration:
 
     @property
     def allows_two_masters(self) -> bool:
-        """Whether the quorum is below a majority, as it is by default with two hosts."""
+        """Whether the quorum is below a majority."""
         return 2 * self.quorum_of(self.voters) <= len(self.voters)
 
     def quorum_of(self, voters: tuple[str, ...]) -> int:
         """Return how many of some voters can elect a master."""
-        return self.quorum or (1 if len(voters) == 2 else len(voters) // 2 + 1)
+        return self.quorum or len(voters) // 2 + 1
 
 
 class Action(Enum):

@@ -390,8 +390,6 @@ class RulesSource:
     def why_not_hosts(self, count: int) -> str:
         """Return the error that the active rules would newly have with `count` hosts, or ''."""
         settings = self._settings()
-        if settings.quorum_follows and count > len(settings.addresses):
-            return ""  # one host can grow to three only through a pair, which `status` reports
         now = validate_rules(self._active(), settings, None).problems
         then = validate_rules(self._active(), settings, None, count).problems
         if len(then) <= len(now):

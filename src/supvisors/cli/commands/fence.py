@@ -59,7 +59,8 @@ def absent(address: str, as_json: bool = False, conf: str | None = None) -> None
 
     A host marks itself as absent when its supervisord shuts down cleanly. It still causes a warning
     until you confirm with this command that it is meant to stay off. You can also use this command
-    for a host that went down without a clean shutdown.
+    for a host that went down without a clean shutdown. If that has cost the quorum, as with two
+    hosts, run 'supvisors cluster recover' too.
     """
     with waiting_for("the cluster to store the change"):
         server.connect(conf).absent(address)

@@ -150,6 +150,9 @@ def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -
     First make sure that the missing hosts are switched off. If they are only disconnected, both
     sides will run the programs. Run this command on one director only.
 
+    With two hosts, this is how you confirm that the other host is off. This host then takes over
+    its programs.
+
     In NATS mode, a majority is not needed. If all directors are lost, the hosts in this host's
     'directors' option become the directors.
 

@@ -367,7 +367,7 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
     invite = f"{shell_command('supvisors')} cluster invite{setup.conf_option}"
     if step:
         print(f"Next, {step}")
-    print(f"{'Then' if step else 'Next'}, add each further host. With only two, a network failure")
-    print("can make a program run twice, so add a third as a witness. It needs no programs:")
+    print(f"{'Then' if step else 'Next'}, add each further host. With only two, nothing fails over")
+    print("automatically, so add a third as a witness. It needs no programs:")
     example_option = " --example" if example else ""
     print(f"    {invite} | ssh HOST supvisors cluster join -{example_option} --reload")

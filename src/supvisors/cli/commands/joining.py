@@ -50,6 +50,7 @@ from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.daemon.atomic_file import make_directory
 from supvisors.daemon.host_facts import host_facts
 from supvisors.domain.model import application_of
+from supvisors.domain.notice import WITNESS_NOTE
 from supvisors.plugin.config.config_hook import FACTORY
 from supvisors.rules import ClusterRules, find_files, parse_files
 from supvisors.storage import table_file
@@ -101,7 +102,7 @@ def join_cluster(
             f"{error}. The cluster already lists {own.name}, so use the same invitation again, or "
             f"first run 'supvisors cluster remove {own.name}' on {invitation.director}"
         ) from error
-    print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
+    _announce_join(own.name, invitation.director, welcome)
     _warn_of_other_rules(target, welcome, invitation.director)
     _warn_of_autostart(setup, find_files(target.settings) or [setup.rules_file])
     if reload:
@@ -304,6 +305,14 @@ def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:
         **({"require_keys": "true"} if own.key else {}),
         **welcome.options,
     }
+
+
+def _announce_join(name: str, director: str, welcome: Welcome) -> None:
+    """Print that this host has joined, and that a witness is needed if it is the second one."""
+    print(f"{name} has joined the cluster of {director}.", flush=True)
+    is_default_mesh = not any(option in welcome.options for option in _CLUSTER_WIDE_OPTIONS)
+    if is_default_mesh and sum(not entry.removed for entry in welcome.roster) == 2:
+        print(f"Note: {WITNESS_NOTE}.", flush=True)
 
 
 def _warn_of_other_rules(target: KeyTarget, welcome: Welcome, director: str) -> None:

@@ -50,6 +50,7 @@ from supvisors.cli.show.phrases import ago
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.notice import WITNESS_NOTE
 from supvisors.text.plain_text import printable
 
 if TYPE_CHECKING:
@@ -214,7 +215,11 @@ def _print_for_script(found: StatusBody, *, check: bool, as_json: bool) -> int:
         if as_json:
             print(json.dumps(found, indent=2))
         else:
-            print(*(map(printable, warning_lines(found) or [NO_WARNINGS_TEXT])), sep="\n")
+            lines = warning_lines(found) or [NO_WARNINGS_TEXT]
+            # Monitoring that only says OK would suggest that two hosts can fail over.
+            if WITNESS_NOTE in found["notes"]:
+                lines = [*lines, f"note: {WITNESS_NOTE}"]
+            print(*map(printable, lines), sep="\n")
     return FAILURE if check and found["warnings"] else SUCCESS
 
 

@@ -23,11 +23,12 @@ from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
 from supvisors.domain.model import Topology
+from supvisors.domain.notice import WITNESS_HINT, WITNESS_NEEDED
 from supvisors.plugin.config.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.rpc import access
 from supvisors.rules import ClusterRules
-from supvisors.rules.self_fence import auto_s
+from supvisors.rules.self_fence import auto_s, is_unfenced_pair
 from supvisors.rules.summary import describe_moves
 
 RPC_SECTION: Final = f"rpcinterface:{SECTION}"
@@ -147,9 +148,10 @@ def examine(reading: ParsedConf) -> ConfFindings:
 def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) -> tuple[str, ...]:
     """Describe the moves under the cluster's stored rules, or else under those of the file."""
     if settings is not None:
+        is_two_hosts = is_unfenced_pair(settings, len(settings.addresses))
         rules = replace(
             stored_rules(settings.state_dir, reading.rule_sections) or rules,
-            auto_fence_s=auto_s(settings),
+            auto_fence_s=0 if is_two_hosts else auto_s(settings),
         )
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
     may_skip_checks = any(check_command_warnings(reading, rules))
@@ -347,15 +349,10 @@ def _heartbeat_rate_warning(
 def _witness_note(reading: ParsedConf, settings: Settings | None) -> Iterator[ConfigProblem]:
     if settings is None or settings.servers or settings.core:  # `core` has its own warning
         return
-    if len(settings.directors or settings.addresses) == 2:
-        yield problem_at(
-            reading,
-            SECTION,
-            "directors" if settings.directors else "address_list",
-            "only two hosts can become master, so a network failure or the loss of one host leaves "
-            "no majority, and the guarantees do not apply",
-            "Add a third such host as a witness. It needs no programs; see docs/behaviour.md",
-        )
+    if len(settings.directors or settings.addresses) == 2 and settings.quorum_follows:
+        option = "directors" if settings.directors else "address_list"
+        hint = f"{WITNESS_HINT}; see docs/behaviour.md"
+        yield problem_at(reading, SECTION, option, WITNESS_NEEDED, hint)
 
 
 def _custom_agent_program_note(reading: ParsedConf) -> Iterator[ConfigProblem]:

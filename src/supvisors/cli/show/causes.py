@@ -156,7 +156,7 @@ def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[
         return f"{effect}, because {cause}. Check {listed(missing)}, and the network."
 
     effect = f"{with_verb(down, 'is', 'are')} down" if down else "Nothing can fail over"
-    if len(status["addresses"]) == 3 and "cluster" not in status:
+    if len(status["addresses"]) <= 3 and "cluster" not in status:
         return f"{effect}, because {cause}. Start {listed(missing, 'or')}."
     return f"{effect}, because {cause}. Start more of them."
 

@@ -173,6 +173,20 @@ class Coordinator:
         """Whether both sides of a partition can commit, so that one table is later discarded."""
         return self.quorum.is_low and not self.directors.has_members
 
+    @property
+    def is_two_hosts(self) -> bool:
+        """Whether the cluster is only a pair, so that no host ever replaces one that vanishes."""
+        return self.quorum.is_pair and len(self._addresses) == 2
+
+    @property
+    def lacks_partner(self) -> bool:
+        """Whether this host is one of a pair, and has no master for lack of the other."""
+        if not self.quorum.is_pair or self._local not in self.quorum.directors:
+            return False
+        if self.roster.has_left or self.own_name.is_suspended or self.awaits_roster:
+            return False
+        return self.leadership.master is None and not self.has_quorum
+
     def has_missed_commit(self, *, own_timestamp: int, table_timestamp: int) -> bool:
         """Return whether the table lacks a record that this director has from another master."""
         if own_timestamp <= table_timestamp or not self.may_have_two_masters:
@@ -202,6 +216,7 @@ class Coordinator:
         changed |= membership.take_changed()
 
         self.store.count_voters()
+        self.store.review_founding(membership.present, is_configured=not self.roster.has_changed)
         self.own_name.review()
         self.store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         has_quorum = self.has_quorum

@@ -71,6 +71,7 @@ class Slots:
         self._processes = shared.processes
         self._reports = shared.reports
         self._clock = shared.clock
+        self._coordinator = coordinator
         self._table = coordinator.table
         self._directors = coordinator.directors
         self._detector = coordinator.detector
@@ -219,6 +220,9 @@ class Slots:
         )
         if slot.desired.is_paused:
             slot = replace(slot, rule=paused_rule(slot.rule))
+        if slot.rule.self_fence and self._coordinator.is_two_hosts:
+            # Nothing replaces it, so it must keep working when the other host vanishes.
+            slot = replace(slot, rule=replace(slot.rule, self_fence=0))
         slot = self._with_marks(self._with_update(slot))
         if holder := self.floating_addresses.holder(slot):
             slot = _kept_stopped(slot, CauseKind.ADDRESS_TAKEN, holder)

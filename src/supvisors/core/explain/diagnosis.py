@@ -218,6 +218,8 @@ def why_no_master(coordinator: Coordinator) -> Notice:
 
     if coordinator.directors.is_member:
         return _why_member_has_no_master(coordinator)
+    if coordinator.lacks_partner and membership.assembled:
+        return _why_pair_has_no_master(coordinator)
 
     if lease is not None and lease.seen is not None and lease.excludes_us:
         return Notice(
@@ -246,6 +248,28 @@ def why_no_master(coordinator: Coordinator) -> Notice:
         "lease_not_held",
         "no master: no host holds the master lease",
         "check that a majority of the NATS servers are running with JetStream enabled",
+    )
+
+
+def _why_pair_has_no_master(coordinator: Coordinator) -> Notice:
+    quorum = coordinator.quorum
+    partner = next(peer for peer in coordinator.membership.peers if peer in quorum.directors)
+    name = partner.name
+
+    if quorum.voters == partner.as_set:
+        return Notice(
+            "no_quorum",
+            f"no quorum: {name} has continued without this host and has the latest state, so "
+            "nothing starts here until it can be reached",
+            f"bring {name} back. If it is switched off for good, confirm that with 'supvisors "
+            f"cluster recover'. Changes that were made on {name} alone are then lost",
+        )
+    return Notice(
+        "no_quorum",
+        f"no quorum: only 1 of 2 hosts can be reached, and {name} may still be running its "
+        "programs, so this host takes nothing over and has no master",
+        f"bring {name} back. If it is switched off, confirm that with 'supvisors cluster recover' "
+        "to continue without it. An automatic failover needs a third host as a witness",
     )
 
 

@@ -376,7 +376,8 @@ class Views:
         outcomes = self._control_loop.of_program(name)
         program = _intent_of(name, self._desired.of_slot(name), outcomes.get(""))
         found = [program] if program is not None else []
-        replicas = set(self._desired.replicas(name))
+        # The record of a job's runs without a master has no timestamp, and is no command.
+        replicas = {r for r in self._desired.replicas(name) if self._desired.get(name, r).timestamp}
         replicas.update(r for r, each in outcomes.items() if r and _is_stopped_locally(each))
         for replica in sorted(replicas):
             desired = self._desired.of_slot(name, replica)

@@ -107,7 +107,12 @@ class HostRemovals:
 
     def _check_remaining_hosts(self, names: Sequence[str]) -> None:
         remaining = self._coordinator.membership.present - self._addresses.set_of(names)
-        if not self._coordinator.quorum.is_reached(remaining):
+        quorum = self._coordinator.quorum
+
+        # The host that remains of a pair is its own quorum.
+        if quorum.is_pair and remaining.intersects(quorum.directors):
+            return
+        if not quorum.is_reached(remaining):
             raise RequestRejectedError(
                 "FAILED",
                 f"removing {', '.join(names)} would leave too few running hosts to elect a "

@@ -93,9 +93,9 @@ class HostInstructions:
         self._desired = desired
 
         self._changed_processes = shared.processes.follow()
-        #: The rules, whether a master was known, and whether this host was drained. If one of them
-        #: changes, all is computed again.
-        self._basis: tuple[RuleBook, bool, bool] | None = None
+        #: The rules, whether a master was known, whether this host was drained, and whether the
+        #: cluster had two hosts. If one of them changes, all is computed again.
+        self._basis: tuple[RuleBook, bool, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
         self._local_programs: dict[str, tuple[ProgramKind, Timing, ProcessRule]] = {}
@@ -170,7 +170,8 @@ class HostInstructions:
             if self._local_section(namespec) != self._local_programs.get(namespec):
                 names.add(namespec)
 
-        basis = self._processes.rules, self._coordinator.has_working_master, self._is_drained
+        has_master = self._coordinator.has_working_master
+        basis = self._processes.rules, has_master, self._is_drained, self._coordinator.is_two_hosts
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
             self._is_changed = True
             self._basis = basis
@@ -322,7 +323,7 @@ class HostInstructions:
             instruction,
             reports_crashes=self._master_handles_crashes(namespec, rule),
             defers_autorestart=self._master_handles_autorestart(namespec, rule),
-            self_fence_s=rule.self_fence,
+            self_fence_s=0 if self._coordinator.is_two_hosts else rule.self_fence,
             is_excluded=is_excluded,
             # The master would not start it here again, and it may fit nowhere else.
             counts_failures=rule.is_restarted and not is_excluded and not self._is_drained,

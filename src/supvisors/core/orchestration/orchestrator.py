@@ -40,6 +40,7 @@ from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.cleanup import Cleanup
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.instructions import HostInstructions
+from supvisors.core.orchestration.pair_jobs import PairJobs
 from supvisors.core.orchestration.permits import HostPermits
 from supvisors.core.orchestration.scheduler import Scheduler
 from supvisors.core.orchestration.sender import CommandSender
@@ -152,6 +153,14 @@ class Orchestrator:
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
         self._sender = CommandSender(shared, coordinator, self.desired)
         self._scheduler = Scheduler(shared, self._table, self.slots, self.control_loop)
+        self.pair_jobs = PairJobs(
+            shared,
+            coordinator,
+            desired=self.desired,
+            slots=self.slots,
+            control_loop=self.control_loop,
+            scheduler=self._scheduler,
+        )
 
         self.views = Views(
             shared, self.desired, self.slots, self.control_loop, self._scheduler.statuses
@@ -200,6 +209,7 @@ class Orchestrator:
         self._led_epoch: Vote | None = None
         #: Whether this agent, as the current master, knows enough about the hosts to act.
         self._has_taken_over = False
+        self._was_two_hosts = False
 
     @property
     def has_work(self) -> bool:
@@ -639,6 +649,11 @@ class Orchestrator:
 
         self._forget_removed_hosts()
 
+        # A witness has joined or left, which turns self-fencing on or off.
+        if self._was_two_hosts != self._coordinator.is_two_hosts:
+            self._was_two_hosts = self._coordinator.is_two_hosts
+            self.control_loop.mark_all()
+
         examined = addresses.of(changed & addresses.all)
         for address in examined:
             labels = self._hosts.get(address.name).labels
@@ -685,6 +700,8 @@ class Orchestrator:
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         has_table = self._table.is_writable and not self._table.is_incomplete
         acts = leads and may_act and has_table and self._take_over()
+        if acts and (is_tick or not self.control_loop.may_act):
+            self.pair_jobs.account()
         self._reconcile_as(may_act=acts)
         if self.ending is not None and self.slots.ending is None:
             # A crash has just ended the cluster, which overrides the commands of the first call.
@@ -695,6 +712,8 @@ class Orchestrator:
                 self.control_loop.mark_application(name)
         if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
             self._scheduler.advance()
+        if is_tick and stays and state not in ENDING and self.control_loop.is_up_to_date:
+            self.pair_jobs.run_due()
         self._sender.send()
         self.deployments.advance(may_act=acts and self.ending is None, is_tick=is_tick)
 

@@ -72,13 +72,13 @@ class Scheduler:
 
     def statuses(self) -> tuple[JobStatus, ...]:
         """Return the status of each job, sorted by namespec."""
-        return tuple(map(self._status, self._jobs()))
+        return tuple(map(self._status, self.jobs()))
 
     def _status(self, slot: Slot) -> JobStatus:
         job = self._slots.record(application_of(slot.namespec)).job(slot.namespec)
 
         next_s = 0
-        if job.due_s and not self._is_stopped(slot) and not _is_switched_off(slot):
+        if job.due_s and not self.is_suspended(slot):
             next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
 
         error = ""
@@ -91,7 +91,7 @@ class Scheduler:
     def advance(self) -> None:
         """As the master, record the runs that have ended, and request those that are due."""
         now_s = self._clock.wall_ns // NS_PER_S
-        slots = self._jobs()
+        slots = self.jobs()
         names = {slot.namespec for slot in slots}
         for slot in slots:
             record = self._slots.record(application_of(slot.namespec))
@@ -105,7 +105,8 @@ class Scheduler:
                 self._table.write(replace(record, jobs=(*kept, job)))
                 self._loop.mark(slot.key)
 
-    def _jobs(self) -> list[Slot]:
+    def jobs(self) -> list[Slot]:
+        """Return the jobs that have a host, sorted by namespec."""
         outcomes = filter(None, map(self._loop.get, sorted(self._keys)))
         slots = (each.slot for each in outcomes if each.slot.candidates or each.slot.live_runs)
         return list(map(self._with_loaded_schedule, slots))
@@ -119,6 +120,10 @@ class Scheduler:
             return slot
         schedule, timezone = loaded
         return replace(slot, rule=replace(slot.rule, schedule=schedule, timezone=timezone))
+
+    def is_suspended(self, slot: Slot) -> bool:
+        """Return whether an operator has stopped, disabled or scaled away a job."""
+        return self._is_stopped(slot) or _is_switched_off(slot)
 
     def _is_stopped(self, slot: Slot) -> bool:
         """Return whether an operator has stopped a job, or all services of its application."""

@@ -14,9 +14,8 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
 from supvisors.domain.model import Topology
 
-#: With fewer directors the default quorum is 1, because one of two could never continue alone.
-MAJORITY_DIRECTOR_COUNT: Final = 3
 #: Absent voters are not removed below this number. Otherwise one host would become indispensable.
+#: In a pair, both are indispensable anyway.
 VOTERS_MIN: Final = 3
 #: In the place of a disk ID: the voter has not reported a disk, so any disk counts.
 ANY_DISK: Final = ""
@@ -35,8 +34,11 @@ class Quorum:
         directors: the hosts that may become voters.
         voters: the directors whose votes currently count.
         size: the number of voters that form a quorum.
+        is_pair: a mesh has two directors and the default quorum. Both are needed, until one of them
+            has shut down or an operator has confirmed that it is off.
         is_low: the quorum is not a majority, so a committed record can be lost in a partition.
         is_forced: an operator has requested a recovery, and the voters have not been replaced yet.
+        may_found: this host may begin a new cluster of two as its only voter. The store sets it.
     """
 
     def __init__(
@@ -51,13 +53,21 @@ class Quorum:
         self._option = option
         self._topology = topology
         self.record: VoterRecord | None = None
+        self._author = ""
         self.is_forced = False
+        self.may_found = False
         self._recount()
 
-    def update(self, record: VoterRecord | None) -> None:
-        """Recompute the voters and the quorum size if the stored voters or the hosts changed."""
-        if record is not self.record or self._roster != self._addresses.all:
+    def update(self, record: VoterRecord | None, author: str = "") -> None:
+        """Recompute the voters and the quorum size if the stored voters or the hosts changed.
+
+        Args:
+            author: the master that has written the table's last batch, or '' for an empty table.
+        """
+        is_same_table = record is self.record and author == self._author
+        if not is_same_table or self._roster != self._addresses.all:
             self.record = record
+            self._author = author
             self._recount()
 
     def set_directors(self, names: Sequence[str]) -> None:
@@ -70,28 +80,31 @@ class Quorum:
         addresses = self._addresses
         self._roster = addresses.all
         self.directors = addresses.set_of(self._names) if self._names else addresses.all
-        if self.record is None:
-            self._disks = {each.name: ANY_DISK for each in addresses.of(self.directors)}
-        else:
+        is_default = self._option is None and self._topology is Topology.MESH
+        self.is_pair = is_default and len(self.directors) == 2
+        self._is_single = is_default and len(self.directors) < 2
+
+        if self.record is not None:
             self._disks = dict(self.record.voters)
+        elif self.is_pair and addresses.set_of([self._author]).intersects(self.directors):
+            # A single host records no voters. It keeps its quorum while a second host joins it.
+            self._disks = {self._author: ANY_DISK}
+        else:
+            self._disks = {each.name: ANY_DISK for each in addresses.of(self.directors)}
+
         self._listed = addresses.set_of(self._disks) & self.directors
         self._former = [
             name for name in self._disks if not addresses.set_of([name]).intersects(self._listed)
         ]
         self.size = self._size_for(len(self._disks))
-        self.is_low = 2 * self.size <= len(self._disks) or self._is_pair
+        self.is_low = 2 * self.size <= len(self._disks) or self._is_single
         self.voters = self.directors if self.is_low else self._listed
-
-    @property
-    def _is_pair(self) -> bool:
-        is_default = self._option is None and self._topology is Topology.MESH
-        return is_default and len(self.directors) < MAJORITY_DIRECTOR_COUNT
 
     def _size_for(self, voter_count: int) -> int:
         majority = voter_count // 2 + 1
         if self._option is None:
             # The NATS servers provide the majority.
-            return 1 if self._topology is Topology.NATS or self._is_pair else majority
+            return 1 if self._topology is Topology.NATS or self._is_single else majority
         size = min(self._option, voter_count)
         # The members of a star would receive commands from both sides of a partition.
         return max(size, majority) if self._topology is Topology.STAR else size
@@ -103,10 +116,11 @@ class Quorum:
     def may_elect(self, hosts: AddressSet) -> bool:
         """Return whether these hosts may elect a master.
 
-        They may if they include a quorum or all eligible hosts, or if an operator has forced a
-        recovery.
+        They may if they include a quorum or all eligible hosts, if an operator has forced a
+        recovery, or if this host may begin a new cluster.
         """
-        return self.is_reached(hosts) or self.is_forced or self.directors <= hosts
+        is_exempt = self.is_forced or self.may_found
+        return self.is_reached(hosts) or is_exempt or self.directors <= hosts
 
     def survives_without(self, host: Address, reachable: AddressSet) -> bool:
         """Return whether the reachable hosts would still form a quorum if `host` lost its vote."""
@@ -163,10 +177,10 @@ class Quorum:
         If the number of voters is odd and only one is absent, it stays a voter. The quorum would be
         the same without it, and its vote counts as soon as it returns.
 
-        The last `VOTERS_MIN` voters stay too. A pair of directors is exempt, because both vote
-        whatever the record lists, and an absent one must not block the addition of a third.
+        The last `VOTERS_MIN` voters stay too, unless there are fewer directors than that. One of a
+        pair must be able to continue while the other reboots.
         """
-        if len(self._disks) <= VOTERS_MIN and not self._is_pair:
+        if len(self._disks) <= VOTERS_MIN and not (self.is_pair or self._is_single):
             return False
         absent_count = away.count_in(self._listed)
         if self._option is not None or self.record is None or self._listed <= away:

@@ -168,6 +168,10 @@ class ReplicatedStore(Store):
             voters = (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
             return (*voters, *self._completeness())
 
+        # The second host of a new cluster becomes a voter when it arrives.
+        if quorum.may_found and disks:
+            return (VoterRecord.of({self._local.name: disks[self._local]}),)
+
         # The voters are replaced for `cluster recover`, or if no director can have a newer table.
         if disks and (quorum.is_forced or quorum.directors <= self._responded):
             return self._replace_voters(disks)
@@ -195,6 +199,9 @@ class ReplicatedStore(Store):
         quorum = self._quorum
         if not quorum.is_forced and quorum.voters and self._promised() == quorum.voters:
             return (voters,)  # the other voters are no longer directors, as after a move to a star
+        if not quorum.is_forced and quorum.is_pair and self._promised() and quorum.record:
+            # One of two hosts has a new disk. The other has saved every batch that they committed.
+            return voters, *self._completeness()
         if not quorum.is_forced:
             return voters, *self._completeness(has_lost_quorum=True)
 

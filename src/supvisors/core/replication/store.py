@@ -146,7 +146,9 @@ class Store(ABC):
         also waits if the quorum ends with it, so that the master can still move its programs.
         """
         quorum = self._quorum
-        staying = (self._present & quorum.voters) - self._away
+        # The other host of a pair may have only just returned, and must first get its vote back.
+        successors = quorum.directors if quorum.is_pair else quorum.voters
+        staying = (self._present & successors) - self._away
         if not self.is_departing or self._local not in quorum.voters:
             return True
         if not staying or not quorum.is_reached(self._present):
@@ -164,7 +166,25 @@ class Store(ABC):
     def count_voters(self) -> None:
         """Recompute the voters and the quorum size from the stored voter list and the host list."""
         record = self._replica.records.get(VOTERS_KEY)
-        self._quorum.update(record if isinstance(record, VoterRecord) else None)
+        if isinstance(record, VoterRecord):
+            self._quorum.update(record)
+        else:
+            self._quorum.update(None, self._replica.version.address)
+
+    def review_founding(self, present: AddressSet, *, is_configured: bool) -> None:
+        """Decide whether this host may begin a new cluster of two, whose second host is not up yet.
+
+        Only the first director may, so two new hosts without a network do not both begin one.
+
+        Args:
+            is_configured: the hosts come from the options. A host that has joined is never first.
+        """
+        quorum = self._quorum
+        is_new = self._replica.version == NO_VERSION and not self._replica.saved.is_lost
+        if not (quorum.is_pair and is_new and is_configured):
+            quorum.may_found = False
+            return
+        quorum.may_found = quorum.directors.first() == self._local.as_set == present
 
     def advance(self, present: AddressSet, away: AddressSet, *, is_tick: bool) -> None:
         """Load and commit the table as the master, or fetch its latest changes as a follower.
