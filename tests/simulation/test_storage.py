@@ -437,8 +437,8 @@ def test_recovery_restores_service_and_outranks_a_lost_host_that_returns() -> No
     assert cluster.master.view.voters == ("alpha", "delta", "omega")
 
 
-def test_two_partitioned_hosts_each_commit_and_the_surviving_masters_table_wins() -> None:
-    cluster = TableWorld(2)
+def test_with_quorum_one_both_sides_commit_and_the_surviving_masters_table_wins() -> None:
+    cluster = TableWorld(2, quorum=1)
     cluster.inject(Fault(cluster.scheduler.now_s, "partition", ("alpha",), 15.0))
     cluster.wait(lambda: len(cluster.masters()) == 2)
     cluster.commit(FIRST, at=cluster.agent("alpha"))

@@ -26,11 +26,13 @@ from supvisors.core.protocol.messages import Vote
 from supvisors.core.protocol.outputs import (
     DirectorsChanged,
     Output,
+    PersistDesiredState,
     Publish,
     RunLocal,
     SendCall,
     SendHeartbeat,
 )
+from supvisors.core.protocol.records import CauseKind
 from supvisors.domain.model import (
     PID_STATES,
     AddressState,
@@ -160,7 +162,9 @@ class Watch:
                 known = {*output.record.names, agent.host.address}
                 for name in observed.folded.addresses.keys() - known:
                     del observed.folded.addresses[name]
-            elif isinstance(output, SendCall | RunLocal):
+            elif isinstance(output, SendCall | RunLocal) and not _is_pair_job(
+                agent, output, outputs
+            ):
                 self._is_committed(agent, output)
         observed.turns += 1
         if bodies or observed.turns % STATUSES_EVERY == 0:
@@ -372,6 +376,18 @@ class Watch:
         return self._observations.get(agent.boot) or self._observations.setdefault(
             agent.boot, AgentObservations()
         )
+
+
+def _is_pair_job(agent: Agent, output: Output, outputs: list[Output]) -> bool:
+    """Return whether one of two hosts starts a job alone, after it has saved the due time."""
+    if not (isinstance(output, RunLocal) and agent.core._coordinator.lacks_partner):
+        return False
+    return any(
+        record.name == output.namespec and record.start.kind is CauseKind.SCHEDULE
+        for earlier in outputs[: outputs.index(output)]
+        if isinstance(earlier, PersistDesiredState)
+        for record in earlier.records
+    )
 
 
 def _quorum_size(agent: Agent) -> int:

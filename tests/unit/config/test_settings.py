@@ -277,8 +277,8 @@ def test_without_a_list_the_host_name_is_the_address() -> None:
     assert settings.local.name == "omega"
 
 
-@pytest.mark.parametrize(("count", "quorum"), [(1, 1), (2, 1), (3, 2), (4, 3), (5, 3)])
-def test_the_default_quorum_is_a_majority_for_three_or_more_hosts(count: int, quorum: int) -> None:
+@pytest.mark.parametrize(("count", "quorum"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)])
+def test_the_default_quorum_is_a_majority(count: int, quorum: int) -> None:
     assert default_quorum(count) == quorum
 
 

@@ -199,8 +199,8 @@ class ReplicatedStore(Store):
         quorum = self._quorum
         if not quorum.is_forced and quorum.voters and self._promised() == quorum.voters:
             return (voters,)  # the other voters are no longer directors, as after a move to a star
-        if not quorum.is_forced and quorum.is_pair and self._promised() and quorum.record:
-            # One of two hosts has a new disk. The other has saved every batch that they committed.
+        if quorum.is_pair and quorum.record is not None and self._promised():
+            # One of two voters is off or has a new disk. The other has all that they committed.
             return voters, *self._completeness()
         if not quorum.is_forced:
             return voters, *self._completeness(has_lost_quorum=True)

@@ -94,7 +94,7 @@ def test_loss_record_from_a_non_master_is_ignored() -> None:
 
 
 def test_processes_are_shown_stopped_after_a_supervisord_leave_notice() -> None:
-    cluster = stage("beta")
+    cluster = stage("beta", quorum=1)
     cluster.handle_input(changed(cluster.peers["beta"], "web", S.RUNNING, wall_ns=5))
     cluster.peers["beta"].heartbeats = False
     cluster.handle_input(cluster.peers["beta"].ticked(1, leaving="supervisord"))
@@ -105,7 +105,7 @@ def test_processes_are_shown_stopped_after_a_supervisord_leave_notice() -> None:
 
 
 def test_snapshot_of_a_returning_host_replaces_the_states_derived_from_its_loss() -> None:
-    cluster = stage("beta")
+    cluster = stage("beta", quorum=1)
     beta = cluster.peers["beta"]
     cluster.handle_input(changed(beta, "web", S.RUNNING, wall_ns=5))
     beta.heartbeats = False
@@ -148,7 +148,7 @@ LATER_NS = 2 * 10**18
 def test_lost_process_has_survived_only_if_it_is_in_the_same_run(
     *, lost_pid: int, boot: str, state: S, pid: int, event_ns: int, has_survived: bool
 ) -> None:
-    cluster = stage("beta")
+    cluster = stage("beta", quorum=1)
     beta = cluster.peers["beta"]
     cluster.handle_input(changed(beta, "web", S.STARTING, wall_ns=5, pid=lost_pid))
     beta.heartbeats = False
@@ -307,7 +307,7 @@ def test_history_and_status_name_the_lost_host_as_the_reason() -> None:
 
 
 def test_history_names_the_supervisord_shutdown_as_the_reason_for_a_stop() -> None:
-    cluster = stage("beta")
+    cluster = stage("beta", quorum=1)
     cluster.handle_input(changed(cluster.peers["beta"], "web", S.RUNNING, wall_ns=5))
     cluster.peers["beta"].heartbeats = False
     cluster.handle_input(cluster.peers["beta"].ticked(1, leaving="supervisord"))
@@ -353,7 +353,7 @@ def test_followers_snapshot_lists_a_lost_host_only_while_the_master_is_unaware_o
 
 
 def test_time_of_the_last_event_is_the_loss_until_the_host_reports_again() -> None:
-    cluster = stage("beta")
+    cluster = stage("beta", quorum=1)
     beta = cluster.peers["beta"]
     cluster.handle_input(changed(beta, "web", S.RUNNING, wall_ns=2 * 10**9))
     beta.heartbeats = False

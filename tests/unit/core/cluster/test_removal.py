@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.operators.removal import ONLY_DEAD
-from supvisors.core.protocol.inputs import RecoverQuorum, RemovalReported, SetFence
+from supvisors.core.protocol.inputs import RecoverQuorum, RecoverQuorum, RemovalReported, SetFence
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CutLink, RosterChanged, RunLocal
 from supvisors.domain.model import ProcessState
@@ -46,6 +46,8 @@ def test_a_host_that_was_down_at_its_removal_does_not_elect_itself() -> None:
     cluster = LinkedCluster("alpha", "beta")
     cluster.nodes["beta"].is_up = False
     cluster.seconds(30)
+    cluster.handle_input("alpha", RecoverQuorum())
+    cluster.seconds(10)
     assert cluster.remove("alpha", "beta") == ""
     cluster.seconds(10)
     cluster.start("beta")
@@ -57,6 +59,28 @@ def test_a_host_that_was_down_at_its_removal_does_not_elect_itself() -> None:
     assert cluster.add("alpha", "beta") == ""
     cluster.seconds(10)
     cluster.agree("alpha", "beta")
+
+
+def test_single_host_keeps_its_master_while_it_grows_to_three_and_shrinks_again() -> None:
+    cluster = LinkedCluster("alpha")
+
+    # A host is added some time before its supervisord starts.
+    assert cluster.add("alpha", "beta") == ""
+    cluster.seconds(30)
+    assert (cluster.view("alpha").master, cluster.view("alpha").voters) == ("alpha", ("alpha",))
+
+    cluster.start("beta", cluster.nodes["alpha"].roster)
+    cluster.seconds(5)
+    assert (cluster.view("alpha").quorum, cluster.view("alpha").voters) == (2, ("alpha", "beta"))
+
+    cluster.join("alpha", "gamma")
+    cluster.seconds(5)
+    assert cluster.view("alpha").voters == ("alpha", "beta", "gamma")
+
+    for name, voters in ("gamma", ("alpha", "beta")), ("beta", ("alpha",)):
+        assert cluster.remove("alpha", name) == ""
+        cluster.seconds(10)
+        assert (cluster.view("alpha").master, cluster.view("alpha").voters) == ("alpha", voters)
 
 
 def test_two_removed_hosts_that_return_together_both_report_their_removal() -> None:
