@@ -85,17 +85,17 @@ def test_every_entry_point_rejects_the_same_rules(tmp_path: Path) -> None:
         assert_rejected(hosts, rules(SELF_FENCE, "camera"), "Set autostart = false", by_api=False)
         assert_rejected(hosts, rules('<liveness exec="x"/>'), "cannot be checked", by_api=False)
 
-        with pytest.raises(Fault, match=r"2 hosts.*quorum.* 1 of 2"):
-            api.remove_address("gamma")
         (times,) = api.apply_rules(rules("<self_fence>auto</self_fence>"))["moves"]
         assert "after 9 s without contact" in times
         assert "about 12 s" in times
         assert api.get_process_rules("station:radio")[0]["self_fence"] == 9
-        api.apply_rules(rules(""))
+
+        # Two hosts never replace each other, so the same rules stay valid.
         api.remove_address("gamma")
         wait_for(lambda: len(api.get_all_addresses_info()) == 2, hosts.logs, every_s=EVERY_S)
         hosts.wait_operation("alpha", "beta")
-        assert_rejected(hosts, rules(SELF_FENCE), "the quorum is 1 of 2")
+        api.apply_rules(rules(SELF_FENCE))
+        assert "self_fence" not in warnings(hosts, "alpha")
 
 
 def test_host_is_not_added_if_the_quorum_would_no_longer_be_a_majority(tmp_path: Path) -> None:
@@ -105,12 +105,15 @@ def test_host_is_not_added_if_the_quorum_would_no_longer_be_a_majority(tmp_path:
             api.add_address("delta", HOST, internal_port(), "")
 
 
-def test_single_host_grows_to_three_with_a_warning_while_it_is_a_pair(tmp_path: Path) -> None:
+def test_single_host_grows_to_three_with_a_note_while_it_is_a_pair(tmp_path: Path) -> None:
     with started(tmp_path, rules(SELF_FENCE), count=1) as hosts:
         api = hosts.by_name["alpha"].rpc().supvisors
         api.add_address("beta", HOST, internal_port(), "")
-        assert "the quorum is 1 of 2" in warnings(hosts, "alpha")
+        assert "self_fence" not in warnings(hosts, "alpha")
+        for command in ["check"], ["status", "--check"]:
+            assert "needs a witness" in run(hosts, "alpha", *command).stdout
         api.add_address("gamma", HOST, internal_port(), "")
+        assert "witness" not in run(hosts, "alpha", "status", "--check").stdout
         assert "self_fence" not in warnings(hosts, "alpha")
         wait_for(lambda: run(hosts, "alpha", "check").returncode == 0, hosts.logs)
 

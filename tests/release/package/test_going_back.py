@@ -7,11 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.release.drill.observer import status_of
 from tests.support.debian.hosts import MARKS, Host
 from tests.support.debian.pages import follow_guide, run_page, sections, steps, three_empty_hosts
 from tests.support.debian.tutorial import TUTORIAL, deploy_shop, hosts_running
-from tests.support.live.harness import wait_for
 from tests.support.live.netns import NETWORK
 from tests.support.tree import ROOT
 
@@ -34,12 +32,6 @@ def hosts(tmp_path: Path) -> Iterator[Mapping[str, Host]]:
         yield hosts
 
 
-def sees_all_hosts(host: Host) -> bool:
-    status = status_of(host)
-    states = [each["statename"] for each in status.get("addresses", ())]
-    return states == ["RUNNING"] * 3 and bool(status["master"])
-
-
 def assert_shop_has_run_only_on_alpha(hosts: Mapping[str, Host]) -> None:
     hosts["gamma"].wait_for(f"curl -sS http://{NETWORK}.50:8000/ | grep alpha")
     for command in SERVICES:
@@ -53,11 +45,7 @@ def assert_shop_has_run_only_on_alpha(hosts: Mapping[str, Host]) -> None:
 def test_one_of_three_hosts_leaves_and_the_shop_keeps_running(hosts: Mapping[str, Host]) -> None:
     alpha = hosts["alpha"]
     pid = alpha.run("supervisorctl pid shop:redis")
-    require_both, *others = steps(GUIDE["Take one host out"])
-
-    alpha.run(require_both.script)
-    wait_for(lambda: all(map(sees_all_hosts, hosts.values())), "the return of the agents")
-    for step in others:
+    for step in steps(GUIDE["Take one host out"]):
         alpha.run(step.script)
 
     assert_shop_has_run_only_on_alpha(hosts)
