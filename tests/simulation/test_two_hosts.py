@@ -57,9 +57,10 @@ class Pair(ScriptedWorld):
             programs={name: programs[name] for name in rules},
             colocated=("shop",) if is_colocated else (),
             hosts=2,
+            quorum=quorum,
         )
         plan = Plan(False, dict.fromkeys(HOSTS, HOSTS), {}, PeerLimits(), (), 1e6)
-        super().__init__(plan, replace(scenario.world().workload, quorum=quorum))
+        super().__init__(plan, scenario.world().workload)
         for host in self.hosts.values():
             host.skew_s = 0.0
         self.start(*started)
@@ -231,6 +232,20 @@ def test_host_that_left_waits_for_the_other_and_then_learns_of_a_stop(host: str)
     assert pair.hosts_of(DB) == before
 
 
+@each_host
+def test_only_voter_that_was_confirmed_off_starts_no_copy_when_it_returns(host: str) -> None:
+    pair = Pair({DB: service(host)})
+    pair.shut_down(OTHER[host])
+    pair.cut_power(host)
+    pair.start(OTHER[host])
+    pair.pass_time(30.0)
+    pair.recover(OTHER[host])
+    pair.start(host)
+    pair.pass_time(30.0)
+    assert pair.hosts_of(DB) == [host, OTHER[host]]
+    assert pair.agent(host).view.voters == HOSTS
+
+
 def test_host_that_continued_alone_also_boots_alone() -> None:
     pair = Pair({DB: service()})
     pair.shut_down("alpha")
@@ -324,6 +339,8 @@ def test_due_time_that_the_survivor_ran_is_not_made_up_after_its_reboot(host: st
     before = len(pair.hosts_of(JOB))
     pair.pass_time(35.0)
     assert len(pair.hosts_of(JOB)) == before + 1
+    (status,) = pair.agent(host).view.jobs
+    assert status.next_s > pair.hosts[host].wall_ns / 1e9
 
     pair.cut_power(host)
     pair.start(*HOSTS)

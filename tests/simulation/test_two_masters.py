@@ -34,6 +34,7 @@ def test_stop_of_the_replacement_holds_until_the_next_start(
     world = Scenario(
         rules={"shop:db": rule},
         hosts=2,
+        quorum=1,
         faults=(Fault(10.0, "cut off", (first,), 60.0),),
         commands=((60.0, first, Action.RESTART, "shop:db"),) if is_started_again else (),
     ).world()
@@ -49,7 +50,9 @@ def test_stop_of_the_replacement_holds_until_the_next_start(
 def test_stop_of_one_run_of_a_job_does_not_suspend_its_schedule() -> None:
     rule = ProcessRule(schedule="* * * * *", has_failover=True)
     faults = (Fault(10.0, "cut off", ("alpha",), 120.0),)
-    world = Scenario(rules={"shop:db": rule}, faults=faults, hosts=2, lasts_s=240.0).world()
+    world = Scenario(
+        rules={"shop:db": rule}, faults=faults, hosts=2, quorum=1, lasts_s=240.0
+    ).world()
     stop_manually(world, "beta", at_s=125.0)
     stop_manually(world, "alpha", at_s=170.0)
     run_world(world)

@@ -61,6 +61,7 @@ class Scenario:
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     waits: bool = True
     hosts: int = 3
+    quorum: int | None = None
     topology: Topology = Topology.MESH
     limits: PeerLimits = field(default_factory=PeerLimits)
     absent: str = ""
@@ -91,6 +92,7 @@ class Scenario:
             process_rules=self.rules,
             edited_rules=self.edited_rules,
             released=self.released,
+            quorum=self.quorum,
             application_rules={name: self._application_rule(name) for name in applications},
         )
 

@@ -75,6 +75,7 @@ class Coordinator:
     ) -> None:
         self._local = shared.addresses.local
         self._clock = shared.clock
+        self._connect_s = limits.connect_s
         self.roster = roster
         self.topology = mastership.topology
         self.system_state = SystemState(shared.outbox)
@@ -388,6 +389,16 @@ class Coordinator:
             self.lease.force()
             self.director_changes.force()
 
+    @property
+    def _awaits_partner(self) -> bool:
+        """Whether this agent has just started, and the other host of its pair may yet connect.
+
+        That host may count as absent here, although an operator has since let it take over.
+        """
+        if not self.quorum.is_pair or self.quorum.directors <= self.membership.present:
+            return False
+        return self._clock.now < self.membership.start_s + self._connect_s
+
     def _find_master(self, usable: AddressSet, is_candidate: bool) -> bool:
         leadership = self.leadership
         assembled = self.membership.assembled
@@ -402,7 +413,7 @@ class Coordinator:
             reachable_count = 1 + len(self.membership.presumed_alive)
             return leadership.elect(
                 usable,
-                may_elect=assembled and not self.own_name.is_unverifiable,
+                may_elect=assembled and not (self.own_name.is_unverifiable or self._awaits_partner),
                 has_quorum=is_candidate,
                 may_split=self.quorum.is_low,
                 reachable_count=reachable_count,

@@ -18,6 +18,7 @@ from supvisors.core.protocol.records import (
     NO_CAUSE,
     RULES,
     Cause,
+    CauseKind,
     ClusterRecord,
     DesiredState,
     Key,
@@ -144,6 +145,14 @@ class DesiredStates:
     def replicas(self, namespec: str) -> Iterable[str]:
         """Return the hosts on which an operator command applies to just that copy of a program."""
         return self._replicas.get(namespec, ())
+
+    def scheduled_until_s(self, namespec: str) -> int:
+        """Return the time up to which a job's due times were handled without a master, or 0.
+
+        `core/orchestration/pair_jobs.py` writes these records.
+        """
+        starts = (self.get(namespec, host).start for host in self.replicas(namespec))
+        return max((each.count for each in starts if each.kind is CauseKind.SCHEDULE), default=0)
 
     def new_timestamp(self) -> int:
         """Return a timestamp in POSIX ns for a new operator command, later than all known ones."""

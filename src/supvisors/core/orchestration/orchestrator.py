@@ -152,7 +152,9 @@ class Orchestrator:
         self.control_loop = ControlLoop(shared, self._table, self._hosts, self.slots)
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
         self._sender = CommandSender(shared, coordinator, self.desired)
-        self._scheduler = Scheduler(shared, self._table, self.slots, self.control_loop)
+        self._scheduler = Scheduler(
+            shared, self._table, self.desired, self.slots, self.control_loop
+        )
         self.pair_jobs = PairJobs(
             shared,
             coordinator,

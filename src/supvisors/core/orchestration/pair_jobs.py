@@ -157,7 +157,7 @@ class PairJobs:
         # A master has yet to record a new schedule, which then counts from that moment.
         if job.schedule != f"{slot.rule.schedule} {slot.rule.timezone}":
             return self._clock.wall_ns // NS_PER_S
-        return max(job.due_s, self._recorded_s(slot))
+        return max(job.due_s, self._desired.scheduled_until_s(slot.namespec))
 
     def _record(self, slot: Slot, host: str, due_s: int) -> None:
         start = Cause(kind=CauseKind.SCHEDULE, count=due_s)
@@ -204,7 +204,7 @@ class PairJobs:
         latest_s = self._clock.wall_ns // NS_PER_S + CLOCK_ERROR_MAX_S
         for slot in self._scheduler.jobs():
             # A wrong clock must not suspend the job for good.
-            recorded_s = self._recorded_s(slot)
+            recorded_s = self._desired.scheduled_until_s(slot.namespec)
             if not 0 < recorded_s <= latest_s:
                 continue
 
@@ -220,12 +220,6 @@ class PairJobs:
 
     def _job(self, slot: Slot) -> JobRecord:
         return self._slots.record(application_of(slot.namespec)).job(slot.namespec)
-
-    def _recorded_s(self, slot: Slot) -> int:
-        """Return the time up to which a job's due times were handled without a master, or 0."""
-        hosts = self._desired.replicas(slot.namespec)
-        starts = (self._desired.get(slot.namespec, host).start for host in hosts)
-        return max((each.count for each in starts if each.kind is CauseKind.SCHEDULE), default=0)
 
 
 def _due_times_s(slot: Slot, after_s: int, now_s: int) -> list[int]:

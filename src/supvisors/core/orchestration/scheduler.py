@@ -11,6 +11,7 @@ from itertools import islice, takewhile
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
+from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.jobs import is_due, is_requested, was_made, was_rejected
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
@@ -54,7 +55,10 @@ _STOPPED: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR)
 class Scheduler:
     """Tracks the scheduled jobs on every director, and advances them on the master."""
 
-    def __init__(self, shared: Shared, table: Table, slots: Slots, loop: ControlLoop) -> None:
+    def __init__(
+        self, shared: Shared, table: Table, desired: DesiredStates, slots: Slots, loop: ControlLoop
+    ) -> None:
+        self._desired = desired
         self._clock = shared.clock
         self._outbox = shared.outbox
         self._table = table
@@ -79,7 +83,8 @@ class Scheduler:
 
         next_s = 0
         if job.due_s and not self.is_suspended(slot):
-            next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
+            handled_s = max(job.due_s, self._desired.scheduled_until_s(slot.namespec))
+            next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, handled_s)
 
         error = ""
         if slot.run and job.result is JobResult.FAILED and (reported := slot.reported(slot.run)):
