@@ -100,6 +100,7 @@ def split_pair(updated: str, defect: str, healed_s: float) -> World:
     cluster = replace(
         _CLUSTER,
         hosts=2,
+        quorum=1,
         rules={
             "blog:web": replace(
                 _RULE, addresses=("alpha", "beta"), single=False, has_failover=False
