@@ -203,14 +203,14 @@ def test_hosts_reboot_in_turn_without_an_operator() -> None:
 
 @each_host
 def test_only_voter_hands_over_to_a_host_that_has_just_returned(host: str) -> None:
-    pair = Pair({DB: service()})
+    pair = Pair({JOB: EVERY_MINUTE})  # no program delays the shutdown
     pair.shut_down(OTHER[host])
     pair.start(OTHER[host])
     pair.wait(lambda: pair.hosts[OTHER[host]].agent and pair.agent(OTHER[host]).view.master)
     assert pair.agent(host).view.voters == (host,)
     pair.shut_down(host)
-    pair.pass_time(10.0)
-    assert pair.running() == [OTHER[host]]
+    view = pair.agent(OTHER[host]).view
+    assert (view.master, view.voters) == (OTHER[host], (OTHER[host],))
 
 
 @each_host
@@ -360,6 +360,17 @@ def test_confirming_that_a_host_is_off_does_not_repeat_its_last_run(host: str) -
     pair.pass_time(50.0)
     assert set(pair.runs_by_minute().values()) == {1}
     assert pair.hosts_of(JOB)[-2:] == [host, OTHER[host]]
+
+
+def test_survivor_runs_no_job_of_an_application_that_supervisorctl_has_stopped() -> None:
+    pair = Pair({DB: service(), JOB: EVERY_MINUTE}, is_colocated=True)
+    pair.pass_until_second(10)
+    pair.cut_power("beta")
+    pair.pass_time(15.0)
+    pair.inject(Fault(pair.scheduler.now_s, "stop manually", ("alpha", DB)))
+    before = pair.hosts_of(JOB)
+    pair.pass_time(120.0)
+    assert pair.hosts_of(JOB) == before
 
 
 @each_host

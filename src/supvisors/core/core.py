@@ -488,7 +488,7 @@ class Core:
     @property
     def may_exit(self) -> bool:
         """Whether this host can finish shutting down, because the quorum no longer needs it."""
-        return self._coordinator.store.may_exit
+        return self._coordinator.may_exit
 
     @property
     def is_handing_over(self) -> bool:

@@ -29,7 +29,7 @@ RESTARTS: Final = 5
 
 @pytest.fixture
 def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
-    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    options = f"{QUICK}\nstate_dir = %(here)s/state\nquorum = 1"
     with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=PROGRAMS) as hosts:
         hosts.start()
         yield hosts

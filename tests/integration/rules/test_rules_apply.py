@@ -219,7 +219,7 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
 
 
 def test_a_pair_keeps_its_latest_changes_if_the_outdated_host_boots_first(tmp_path: Path) -> None:
-    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    options = f"{QUICK}\nstate_dir = %(here)s/state\nquorum = 1"
     written = programs({"station": ("radio", "mast")})
     with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=written) as hosts:
         alpha, beta = hosts.by_name.values()

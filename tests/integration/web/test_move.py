@@ -25,7 +25,7 @@ startsecs = 0
 
 @pytest.fixture
 def hosts(tmp_path: Path) -> Iterator[tuple[LiveCluster, Host, Host]]:
-    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    options = f"{QUICK}\nstate_dir = %(here)s/state\nquorum = 1"
     with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=PROGRAMS) as both:
         servers = {name: Host(supervisord) for name, supervisord in both.by_name.items()}
         for name, host in servers.items():

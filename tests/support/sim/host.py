@@ -102,6 +102,8 @@ JOURNAL_EVENTS: Final = 100_000
 WAKES_MAX: Final = 20
 #: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
 EXIT_WAITS: Final = 20
+#: One of two hosts waits this many times as long.
+HANDOVER_FACTOR: Final = 5
 #: As in `agent/agent.py`.
 ROLE_RESTART_DELAY_S: Final = 1.0
 
@@ -798,7 +800,7 @@ class Host:
         supervisord: Supervisord,
         mode: Literal["shutdown", "reload"],
         spare_agent: bool,
-        waits: int = EXIT_WAITS,
+        waits: float = EXIT_WAITS,
     ) -> None:
         if self.supervisord is not supervisord:
             return
@@ -807,8 +809,9 @@ class Host:
             self.scheduler.schedule(0.2, lambda: self._pause.timer(again))
             return
         agent = self.agent
-        if agent is not None and waits and not agent.core.may_exit:
-            retry = partial(self._stop_rest, supervisord, mode, spare_agent, waits - 1)
+        if agent is not None and waits > 0 and not agent.core.may_exit:
+            used = 1 / HANDOVER_FACTOR if agent.core.is_handing_over else 1
+            retry = partial(self._stop_rest, supervisord, mode, spare_agent, waits - used)
             self.scheduler.schedule(1.0 / EXIT_WAITS, lambda: self._pause.timer(retry))
             return
         if agent is not None and not spare_agent:

@@ -188,6 +188,17 @@ class Coordinator:
             return False
         return self.leadership.master is None and not self.has_quorum
 
+    @property
+    def may_exit(self) -> bool:
+        """Whether this agent can exit now without needlessly weakening the cluster's quorum."""
+        membership = self.membership
+        if self.quorum.is_pair and self.store.is_departing and self._local in self.quorum.voters:
+            # In a rolling reboot, the other host may be back but still connecting.
+            connecting = membership.presumed_alive - membership.present - membership.departing
+            if connecting.intersects(self.quorum.directors - membership.leaving):
+                return False
+        return self.store.may_exit
+
     def has_missed_commit(self, *, own_timestamp: int, table_timestamp: int) -> bool:
         """Return whether the table lacks a record that this director has from another master."""
         if own_timestamp <= table_timestamp or not self.may_have_two_masters:

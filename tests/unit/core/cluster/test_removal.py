@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.operators.removal import ONLY_DEAD
-from supvisors.core.protocol.inputs import RecoverQuorum, RecoverQuorum, RemovalReported, SetFence
+from supvisors.core.protocol.inputs import RecoverQuorum, RemovalReported, SetFence
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CutLink, RosterChanged, RunLocal
 from supvisors.domain.model import ProcessState
