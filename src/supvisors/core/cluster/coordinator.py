@@ -75,7 +75,6 @@ class Coordinator:
     ) -> None:
         self._local = shared.addresses.local
         self._clock = shared.clock
-        self._connect_s = limits.connect_s
         self.roster = roster
         self.topology = mastership.topology
         self.system_state = SystemState(shared.outbox)
@@ -408,7 +407,7 @@ class Coordinator:
         """
         if not self.quorum.is_pair or self.quorum.directors <= self.membership.present:
             return False
-        return self._clock.now < self.membership.start_s + self._connect_s
+        return self.membership.has_just_started
 
     def _find_master(self, usable: AddressSet, is_candidate: bool) -> bool:
         leadership = self.leadership

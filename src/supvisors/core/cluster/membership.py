@@ -164,6 +164,11 @@ class Membership(Reachability):
         return self.core or self.directors
 
     @property
+    def has_just_started(self) -> bool:
+        """Whether a peer that is up may not have had the time to connect to this agent yet."""
+        return self._clock.now < self.start_s + self._limits.connect_s
+
+    @property
     def is_held(self) -> bool:
         """Whether peer timeouts are suspended, because a NATS outage may explain the silence."""
         return self._clock.now < self._held_s
