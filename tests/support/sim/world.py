@@ -15,7 +15,7 @@ from typing import Final
 
 from supvisors.core import Core
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.protocol.inputs import Input, SetFence
+from supvisors.core.protocol.inputs import Input, RecoverQuorum, SetFence
 from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.outputs import AppendRecord, CompleteRequest, Output, Publish
 from supvisors.core.replication.quorum import VOTERS_MIN
@@ -685,6 +685,18 @@ class World:
             host.stop_supervisord("shutdown", spare_agent=False)
         else:
             host.lose_power()
+            if len(self.history.configuration.voters) == 2 and self.workload.quorum is None:
+                self._confirm_off(name)
+
+    def _confirm_off(self, name: str) -> None:
+        """As the operator of two hosts, run `cluster recover` once the other one asks for it."""
+        if self.plan.absent != name:
+            return
+        for host in self.hosts.values():
+            if host.agent is not None and host.agent.view.needs_recovery:
+                host.agent.handle_input(RecoverQuorum())
+                return
+        self.scheduler.schedule(1.0, partial(self._confirm_off, name))
 
     def _revive(self, host: Host) -> None:
         """Start whatever is missing on a host, once any shutdown in progress has finished."""

@@ -50,7 +50,6 @@ from supvisors.cli.show.phrases import ago
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
-from supvisors.domain.notice import WITNESS_NOTE
 from supvisors.text.plain_text import printable
 
 if TYPE_CHECKING:
@@ -211,6 +210,8 @@ def status(
 
 def _print_for_script(found: StatusBody, *, check: bool, as_json: bool) -> int:
     """Print the output of `--check` or `--json`, and return the exit status."""
+    from supvisors.domain.notice import WITNESS_NOTE  # plain `status` needs nothing of `domain`
+
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
