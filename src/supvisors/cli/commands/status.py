@@ -211,11 +211,17 @@ def status(
 
 def _print_for_script(found: StatusBody, *, check: bool, as_json: bool) -> int:
     """Print the output of `--check` or `--json`, and return the exit status."""
+    from supvisors.domain.notice import WITNESS_NOTE  # plain `status` needs nothing of `domain`
+
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         else:
-            print(*(map(printable, warning_lines(found) or [NO_WARNINGS_TEXT])), sep="\n")
+            lines = warning_lines(found) or [NO_WARNINGS_TEXT]
+            # Monitoring that only says OK would suggest that two hosts can fail over.
+            if WITNESS_NOTE in found["notes"]:
+                lines = [*lines, f"note: {WITNESS_NOTE}"]
+            print(*map(printable, lines), sep="\n")
     return FAILURE if check and found["warnings"] else SUCCESS
 
 

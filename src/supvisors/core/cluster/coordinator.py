@@ -174,6 +174,31 @@ class Coordinator:
         """Whether both sides of a partition can commit, so that one table is later discarded."""
         return self.quorum.is_low and not self.directors.has_members
 
+    @property
+    def is_two_hosts(self) -> bool:
+        """Whether the cluster is only a pair, so that no host ever replaces one that vanishes."""
+        return self.quorum.is_pair and len(self._addresses) == 2
+
+    @property
+    def lacks_partner(self) -> bool:
+        """Whether this host is one of a pair, and has no master for lack of the other."""
+        if not self.quorum.is_pair or self._local not in self.quorum.directors:
+            return False
+        if self.roster.has_left or self.own_name.is_suspended or self.awaits_roster:
+            return False
+        return self.leadership.master is None and not self.has_quorum
+
+    @property
+    def may_exit(self) -> bool:
+        """Whether this agent can exit now without needlessly weakening the cluster's quorum."""
+        membership = self.membership
+        if self.quorum.is_pair and self.store.is_departing and self._local in self.quorum.voters:
+            # In a rolling reboot, the other host may be back but still connecting.
+            connecting = membership.presumed_alive - membership.present - membership.departing
+            if connecting.intersects(self.quorum.directors - membership.leaving):
+                return False
+        return self.store.may_exit
+
     def has_missed_commit(self, *, own_timestamp: int, table_timestamp: int) -> bool:
         """Return whether the table lacks a record that this director has from another master."""
         if own_timestamp <= table_timestamp or not self.may_have_two_masters:
@@ -203,6 +228,7 @@ class Coordinator:
         changed |= membership.take_changed()
 
         self.store.count_voters()
+        self.store.review_founding(membership.present, is_configured=not self.roster.has_changed)
         self.own_name.review()
         self.store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         has_quorum = self.has_quorum
@@ -374,6 +400,16 @@ class Coordinator:
             self.lease.force()
             self.director_changes.force()
 
+    @property
+    def _awaits_partner(self) -> bool:
+        """Whether this agent has just started, and the other host of its pair may yet connect.
+
+        That host may count as absent here, although an operator has since let it take over.
+        """
+        if not self.quorum.is_pair or self.quorum.directors <= self.membership.present:
+            return False
+        return self.membership.has_just_started
+
     def _find_master(self, usable: AddressSet, is_candidate: bool) -> bool:
         leadership = self.leadership
         assembled = self.membership.assembled
@@ -388,7 +424,7 @@ class Coordinator:
             reachable_count = 1 + len(self.membership.presumed_alive)
             return leadership.elect(
                 usable,
-                may_elect=assembled and not self.own_name.is_unverifiable,
+                may_elect=assembled and not (self.own_name.is_unverifiable or self._awaits_partner),
                 has_quorum=is_candidate,
                 may_split=self.quorum.is_low,
                 reachable_count=reachable_count,

@@ -93,9 +93,9 @@ class HostInstructions:
         self._desired = desired
 
         self._changed_processes = shared.processes.follow()
-        #: The rules, whether a master was known, whether this host was drained, and whether all
-        #: hosts had listed their programs. If one of them changes, all is computed again.
-        self._basis: tuple[RuleBook, bool, bool, bool] | None = None
+        #: The rules, whether a master was known, whether this host was drained, whether all hosts
+        #: had listed their programs, and whether they were two. A change computes all again.
+        self._basis: tuple[RuleBook, bool, bool, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
         self._local_programs: dict[str, tuple[ProgramKind, Timing, ProcessRule]] = {}
@@ -176,7 +176,8 @@ class HostInstructions:
 
         has_master = self._coordinator.has_working_master
         knows_all = not self._coordinator.losses.unlisted or self._directors.is_member
-        basis = self._processes.rules, has_master, self._is_drained, knows_all
+        is_pair = self._coordinator.is_two_hosts
+        basis = self._processes.rules, has_master, self._is_drained, knows_all, is_pair
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
             self._is_changed = True
             self._basis = basis
@@ -329,7 +330,7 @@ class HostInstructions:
             instruction,
             reports_crashes=self._master_handles_crashes(namespec, rule),
             defers_autorestart=self._master_handles_autorestart(namespec, rule),
-            self_fence_s=rule.self_fence,
+            self_fence_s=0 if self._coordinator.is_two_hosts else rule.self_fence,
             suspends=self._can_be_replaced(namespec),
             is_excluded=is_excluded,
             # The master would not start it here again, and it may fit nowhere else.

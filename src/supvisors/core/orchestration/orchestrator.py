@@ -41,6 +41,7 @@ from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.cleanup import Cleanup
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.instructions import HostInstructions
+from supvisors.core.orchestration.pair_jobs import PairJobs
 from supvisors.core.orchestration.permits import HostPermits
 from supvisors.core.orchestration.revocations import Revocations
 from supvisors.core.orchestration.scheduler import Scheduler
@@ -165,7 +166,17 @@ class Orchestrator:
         )
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
         self._sender = CommandSender(shared, coordinator, self.desired)
-        self._scheduler = Scheduler(shared, self._table, self.slots, self.control_loop)
+        self._scheduler = Scheduler(
+            shared, self._table, self.desired, self.slots, self.control_loop
+        )
+        self.pair_jobs = PairJobs(
+            shared,
+            coordinator,
+            desired=self.desired,
+            slots=self.slots,
+            control_loop=self.control_loop,
+            scheduler=self._scheduler,
+        )
 
         self.views = Views(
             shared, self.desired, self.slots, self.control_loop, self._scheduler.statuses
@@ -214,6 +225,7 @@ class Orchestrator:
         self._led_epoch: Vote | None = None
         #: Whether this agent, as the current master, knows enough about the hosts to act.
         self._has_taken_over = False
+        self._was_two_hosts = False
 
     @property
     def has_work(self) -> bool:
@@ -678,6 +690,11 @@ class Orchestrator:
 
         self._forget_removed_hosts()
 
+        # A witness has joined or left, which turns self-fencing on or off.
+        if self._was_two_hosts != self._coordinator.is_two_hosts:
+            self._was_two_hosts = self._coordinator.is_two_hosts
+            self.control_loop.mark_all()
+
         examined = addresses.of(changed & addresses.all)
         for address in examined:
             labels = self._hosts.get(address.name).labels
@@ -725,6 +742,8 @@ class Orchestrator:
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         has_table = self._table.is_writable and not self._table.is_incomplete
         acts = leads and may_act and has_table and self._take_over()
+        if acts and (is_tick or not self.control_loop.may_act):
+            self.pair_jobs.account()
         self._revocations.revoke(may_act=acts, is_tick=is_tick)
         self._reconcile_as(may_act=acts)
         self._revocations.restore()
@@ -737,6 +756,8 @@ class Orchestrator:
                 self.control_loop.mark_application(name)
         if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
             self._scheduler.advance()
+        if is_tick and stays and state not in ENDING and self.control_loop.is_up_to_date:
+            self.pair_jobs.run_due()
         self._sender.send()
         self.deployments.advance(may_act=acts and self.ending is None, is_tick=is_tick)
 

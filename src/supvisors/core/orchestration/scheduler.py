@@ -11,6 +11,7 @@ from itertools import islice, takewhile
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
+from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.jobs import is_due, is_requested, was_made, was_rejected
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
@@ -54,7 +55,10 @@ _STOPPED: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR)
 class Scheduler:
     """Tracks the scheduled jobs on every director, and advances them on the master."""
 
-    def __init__(self, shared: Shared, table: Table, slots: Slots, loop: ControlLoop) -> None:
+    def __init__(
+        self, shared: Shared, table: Table, desired: DesiredStates, slots: Slots, loop: ControlLoop
+    ) -> None:
+        self._desired = desired
         self._clock = shared.clock
         self._outbox = shared.outbox
         self._table = table
@@ -72,14 +76,15 @@ class Scheduler:
 
     def statuses(self) -> tuple[JobStatus, ...]:
         """Return the status of each job, sorted by namespec."""
-        return tuple(map(self._status, self._jobs()))
+        return tuple(map(self._status, self.jobs()))
 
     def _status(self, slot: Slot) -> JobStatus:
         job = self._slots.record(application_of(slot.namespec)).job(slot.namespec)
 
         next_s = 0
-        if job.due_s and not self._is_stopped(slot) and not _is_switched_off(slot):
-            next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
+        if job.due_s and not self.is_suspended(slot):
+            handled_s = max(job.due_s, self._desired.scheduled_until_s(slot.namespec))
+            next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, handled_s)
 
         error = ""
         if slot.run and job.result is JobResult.FAILED and (reported := slot.reported(slot.run)):
@@ -91,7 +96,7 @@ class Scheduler:
     def advance(self) -> None:
         """As the master, record the runs that have ended, and request those that are due."""
         now_s = self._clock.wall_ns // NS_PER_S
-        slots = self._jobs()
+        slots = self.jobs()
         names = {slot.namespec for slot in slots}
         for slot in slots:
             record = self._slots.record(application_of(slot.namespec))
@@ -105,7 +110,8 @@ class Scheduler:
                 self._table.write(replace(record, jobs=(*kept, job)))
                 self._loop.mark(slot.key)
 
-    def _jobs(self) -> list[Slot]:
+    def jobs(self) -> list[Slot]:
+        """Return the jobs that have a host, sorted by namespec."""
         outcomes = filter(None, map(self._loop.get, sorted(self._keys)))
         slots = (each.slot for each in outcomes if each.slot.candidates or each.slot.live_runs)
         return list(map(self._with_loaded_schedule, slots))
@@ -119,6 +125,10 @@ class Scheduler:
             return slot
         schedule, timezone = loaded
         return replace(slot, rule=replace(slot.rule, schedule=schedule, timezone=timezone))
+
+    def is_suspended(self, slot: Slot) -> bool:
+        """Return whether an operator has stopped, disabled or scaled away a job."""
+        return self._is_stopped(slot) or _is_switched_off(slot)
 
     def _is_stopped(self, slot: Slot) -> bool:
         """Return whether an operator has stopped a job, or all services of its application."""

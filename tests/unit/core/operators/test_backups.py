@@ -164,3 +164,11 @@ def test_adopted_rule_options_do_not_prevent_the_restore_of_xml_rules(
     stored = cluster.core.table.get(current.key)
     assert isinstance(stored, RulesRecord)
     assert (stored.digest, stored.sections) == (digest, "adopted")
+
+
+def test_backup_names_the_new_host_of_a_program_that_has_just_moved() -> None:
+    cluster = rebuilt()
+    cluster.handle_input(MasterRequest(100, Request("move", (WEB,), address="gamma")))
+    cluster.run_for(3)
+    assert cluster.where(WEB) == ("gamma",)
+    assert cluster.core.backups.make().last_hosts == ((WEB, "gamma"),)
