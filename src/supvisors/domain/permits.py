@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+#: With fewer voters, no majority can exist without a host that has merely vanished.
+VOTERS_MIN: Final = 3
 #: A permit lasts for this share of the inactivity timeout.
 PERMIT_SHARE: Final = 0.7
 #: The kernel suspends the programs at this multiple of the permit if the guard has not done so.

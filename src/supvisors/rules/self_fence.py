@@ -6,8 +6,8 @@ import math
 from typing import Final
 
 from supvisors.config import Settings
-from supvisors.config.settings import MAJORITY_ADDRESS_COUNT
 from supvisors.domain.model import Topology
+from supvisors.domain.permits import VOTERS_MIN
 
 #: Stands for `auto` in a parsed rule. `ClusterRules` replaces it when a rule is looked up.
 AUTO: Final = -1
@@ -40,7 +40,7 @@ def default_fence_s(settings: Settings) -> int:
     count = len(settings.voters) or len(settings.addresses)
     is_low = not settings.quorum_follows and 2 * settings.quorum <= count
     may_split = is_low and settings.topology is Topology.MESH
-    return auto_s(settings) if count >= MAJORITY_ADDRESS_COUNT and not may_split else 0
+    return auto_s(settings) if count >= VOTERS_MIN and not may_split else 0
 
 
 def is_unfenced_pair(settings: Settings, host_count: int) -> bool:

@@ -16,10 +16,8 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import AddressSet
 from supvisors.domain.model import AddressState, Topology
-from supvisors.domain.permits import PERMIT_SHARE, PermitConfig, needed_of
+from supvisors.domain.permits import PERMIT_SHARE, VOTERS_MIN, PermitConfig, needed_of
 
-#: With fewer voters, no majority can exist without a host that has merely vanished.
-VOTERS_MIN: Final = 3
 #: A director's port counts as blocked if only its guard is silent for this many inactivity
 #: timeouts. By then its agent has reported it if this host's packets do not arrive at all.
 BLOCKED_AFTER_TIMEOUTS: Final = 2
@@ -107,9 +105,11 @@ class Acknowledgements:
         # This is not `has_quorum`, which a single director has in NATS mode.
         voters = self._coordinator.quorum.voters
         present = self._coordinator.membership.present | self._addresses.local.as_set
-        if 2 * present.count_in(voters) > len(voters):
-            self._has_had_majority = True
-        elif self._has_had_majority:
+        self._has_had_majority |= 2 * present.count_in(voters) > len(voters)
+
+        # The bus also fails for a while with one NATS server, although the network is healthy.
+        answering = voters - self._addresses.set_of(silent)
+        if self._has_had_majority and 2 * (present | answering).count_in(voters) <= len(voters):
             self.regained_s = now_s
         self._configure()
 

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.cluster.acknowledgements import VOTERS_MIN, Acknowledgements
+from supvisors.core.cluster.acknowledgements import Acknowledgements
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -77,6 +77,7 @@ from supvisors.domain.model import (
     Topology,
     application_of,
 )
+from supvisors.domain.permits import VOTERS_MIN
 from supvisors.domain.runs import BY_SHUTDOWN
 
 _ORDERED_STOPS: Final = ("stop_application", "stop_all_applications")
@@ -744,12 +745,7 @@ class Orchestrator:
         acts = leads and may_act and has_table and self._take_over()
         if acts and (is_tick or not self.control_loop.may_act):
             self.pair_jobs.account()
-        self._revocations.revoke(may_act=acts, is_tick=is_tick)
-        self._reconcile_as(may_act=acts)
-        self._revocations.restore()
-        if self.ending is not None and self.slots.ending is None:
-            # A crash has just ended the cluster, which overrides the commands of the first call.
-            self._reconcile_as(may_act=acts)
+        self._decide(may_act=acts, is_tick=is_tick)
 
         if is_tick and acts:
             for name in self.standbys.tick():
@@ -765,6 +761,14 @@ class Orchestrator:
         for progress in self.deployments.take_changed():
             log_milestones(self._shared.outbox, progress)
         return self._next_state(state) if leads else None
+
+    def _decide(self, *, may_act: bool, is_tick: bool) -> None:
+        self._revocations.revoke(may_act=may_act, is_tick=is_tick)
+        self._reconcile_as(may_act=may_act)
+        if self.ending is not None and self.slots.ending is None:
+            # A crash has just ended the cluster, which overrides the commands of the first call.
+            self._reconcile_as(may_act=may_act)
+        self._revocations.restore()
 
     def _advance_permits(self, *, is_tick: bool) -> None:
         self._permits.advance(is_tick=is_tick)

@@ -308,3 +308,25 @@ def test_an_update_does_not_wait_for_a_member_that_still_runs_a_client() -> None
     (outcome,) = orchestrator.control_loop.of_program(WEB).values()
     assert [each.action for each in outcome.commands] == ["self_fence"]
     assert orchestrator.deployments._programs.pending_start(["shop"]) == ""
+
+
+@pytest.mark.parametrize(
+    ("rule", "suspends"),
+    [
+        (DEFAULT, True),
+        (replace(DEFAULT, addresses=("alpha",)), False),
+        (replace(DEFAULT, addresses=("alpha", "no-such-host")), False),
+        (replace(DEFAULT, single=False), False),
+    ],
+)
+def test_only_a_program_that_could_start_elsewhere_is_suspended(
+    rule: ProcessRule, suspends: bool
+) -> None:
+    assert started(rule).nodes["alpha"].tap.runs.instruction(WEB).suspends == suspends
+
+
+def test_a_paused_program_is_not_suspended() -> None:
+    cluster = started()
+    cluster.request("alpha", "pause", "shop")
+    cluster.seconds(3)
+    assert not cluster.nodes["alpha"].tap.runs.instruction(WEB).suspends
