@@ -85,6 +85,13 @@ def test_after_an_outage_of_the_network_the_master_waits_for_the_last_port(
     assert [host for host, _ in world.guards.suspensions] == ["gamma"]
 
 
+def test_an_outage_of_the_bus_alone_adds_no_wait_for_the_network() -> None:
+    outage = Fault(FAULT_S, "all servers down", (), 8.0)
+    world = shop(NATS, "gamma", outage, Fault(FAULT_S, "lose power", ("gamma",), 70.0))
+    assert len(hosts_of_runs(world)) == 2
+    assert world.history.runs[1].start_s < FAULT_S + RECONNECT_WAIT_S
+
+
 def test_standbys_that_return_do_not_replace_a_host_with_a_standing_permit() -> None:
     world = shop(
         MESH,

@@ -316,13 +316,17 @@ def test_an_update_does_not_wait_for_a_member_that_still_runs_a_client() -> None
         (DEFAULT, True),
         (replace(DEFAULT, addresses=("alpha",)), False),
         (replace(DEFAULT, addresses=("alpha", "no-such-host")), False),
-        (replace(DEFAULT, single=False), False),
     ],
 )
 def test_only_a_program_that_could_start_elsewhere_is_suspended(
     rule: ProcessRule, suspends: bool
 ) -> None:
     assert started(rule).nodes["alpha"].tap.runs.instruction(WEB).suspends == suspends
+
+
+def test_a_replica_is_not_suspended() -> None:
+    assert DEFAULT.suspends
+    assert not replace(DEFAULT, single=False).suspends
 
 
 def test_a_paused_program_is_not_suspended() -> None:
