@@ -48,6 +48,13 @@ def test_a_host_that_is_cut_off_suspends_its_copy_and_never_continues_it(
     assert old.end_s - old.stopping_s < 1  # its stop would take 9 s
 
 
+def test_a_replaced_copy_does_not_continue_even_if_its_replacement_is_lost() -> None:
+    cut = Fault(FAULT_S, "cut off", ("gamma",), 25.0)
+    world = shop(MESH, "gamma", cut, Fault(FAULT_S + 15, "lose power", ("beta",), 90.0))
+    assert hosts_of_runs(world)[:2] == ["gamma", "beta"]
+    assert world.history.runs[0].ending is Ending.STOPPED_BY_AGENT
+
+
 @pytest.mark.parametrize("host", ["alpha", "gamma"])
 def test_a_power_cut_costs_no_more_time_than_without_fencing(host: str) -> None:
     world = shop(MESH, host, Fault(FAULT_S, "lose power", (host,), 25.0))
