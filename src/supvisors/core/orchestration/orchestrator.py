@@ -430,6 +430,10 @@ class Orchestrator:
         if state is SupvisorsState.INITIALIZATION:
             raise MasterNotReadyError("the cluster is still initialising")
 
+        # The caller's host applies new rules when it receives them, which is before their commit.
+        if not request.is_large and not self._table.is_committed(NO_STORED_RULES.key):
+            raise MasterNotReadyError("new rules are being stored")
+
     def _check_rules_allow(self, request: Request) -> None:
         """Reject the addition or removal of hosts if it would make the active rules invalid."""
         if request.action in ("add_address", "remove_address"):
