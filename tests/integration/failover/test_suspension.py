@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import signal
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -30,6 +31,10 @@ def guard_of(host: LiveHost) -> int:
     return next((pid for pid in host.children() if "permits" in str(command_line(pid))), 0)
 
 
+def has_new_guard(host: LiveHost, before: int) -> bool:
+    return guard_of(host) not in (0, before)
+
+
 @contextmanager
 def frozen(hosts: LiveCluster, *names: str) -> Iterator[None]:
     by_name = [hosts.by_name[name] for name in names]
@@ -43,44 +48,86 @@ def frozen(hosts: LiveCluster, *names: str) -> Iterator[None]:
             os.kill(pid, signal.SIGCONT)
 
 
+class Site:
+    """Three hosts, and the process of the store on its `home`."""
+
+    def __init__(self, hosts: LiveCluster) -> None:
+        hosts.start(*hosts.names)
+        hosts.wait_operation()
+        self.hosts = hosts
+        self.wait(lambda: all(map(guard_of, hosts.by_name.values())))
+        self.name = next(n for n in hosts.names if hosts.by_name[n].info("store")["pid"])
+        self.home = hosts.by_name[self.name]
+        self.standbys = hosts.others(self.name)
+        self.store = psutil.Process(self.home.info("store")["pid"])
+
+    def wait(self, condition: Callable[[], object]) -> None:
+        wait_for(condition, self.hosts.logs, every_s=EVERY_S)
+
+    def is_suspended(self) -> bool:
+        return self.store.status() == psutil.STATUS_STOPPED
+
+    def settle(self) -> None:
+        self.hosts.wait_operation()
+        pause(2)  # nothing shows that an acknowledgement has arrived
+
+
+def reload_standbys(site: Site) -> None:
+    """Supervisor closes all descriptors at a reload, including those to the guard."""
+    for name in site.standbys:
+        standby = site.hosts.by_name[name]
+        before = guard_of(standby)
+        standby.ctl("reload")
+        site.wait(partial(has_new_guard, standby, before))
+        standby.wait_ready()
+        site.hosts.wait_operation()
+    site.settle()
+
+
+def kill_guard_during_suspension(site: Site) -> None:
+    with frozen(site.hosts, *site.standbys):
+        site.wait(site.is_suspended)
+        first = wait_for(lambda: guard_of(site.home), site.hosts.logs)
+        os.kill(first, signal.SIGKILL)
+        site.wait(partial(has_new_guard, site.home, first))
+        pause(3)
+        assert site.is_suspended()
+
+    site.wait(lambda: not site.is_suspended())
+    site.settle()
+    assert site.home.info("store")["pid"] == site.store.pid
+    assert "stopping store" not in site.home.log()
+
+
+def restart_during_suspension(site: Site) -> None:
+    """The restart cannot be completed, but must not remain as a stop."""
+    with frozen(site.hosts, *site.standbys):
+        site.wait(site.is_suspended)
+        site.wait(lambda: not site.hosts.status(site.name)["master"])
+        assert "ERROR" in site.home.run_ctl("restart", "store").stdout
+        assert not alive(site.store.pid)
+
+    site.wait(lambda: site.home.info("store")["pid"])
+    site.store = psutil.Process(site.home.info("store")["pid"])
+    site.settle()
+
+
+def kill_supervisord_during_suspension(site: Site) -> None:
+    with frozen(site.hosts, *site.standbys):
+        site.wait(lambda: "SUSPENDED" in site.home.info("store")["description"])
+
+        # The agent would stop the program of a dead supervisord, if a master told it to.
+        os.kill(site.home.agent_pid(), signal.SIGKILL)
+        os.kill(site.home.pid, signal.SIGKILL)
+        site.wait(lambda: not alive(site.store.pid))
+    site.hosts.kill_host(site.name)
+
+
 def test_a_suspension_outlasts_the_guard_but_not_supervisord(tmp_path: Path) -> None:
     programs = PROGRAMS.format(python=sys.executable, port=free_port())
     with cluster(tmp_path, programs=programs) as hosts:
-        hosts.start(*hosts.names)
-        hosts.wait_operation()
-        wait_for(lambda: all(map(guard_of, hosts.by_name.values())), hosts.logs, every_s=EVERY_S)
-        name = next(name for name in hosts.names if hosts.by_name[name].info("store")["pid"])
-        home = hosts.by_name[name]
-        store = psutil.Process(home.info("store")["pid"])
-        pause(3)  # nothing shows that the first acknowledgement has arrived
-
-        def wait_until(*, is_suspended: bool) -> None:
-            wait_for(
-                lambda: (store.status() == psutil.STATUS_STOPPED) == is_suspended,
-                hosts.logs,
-                every_s=EVERY_S,
-            )
-
-        with frozen(hosts, *hosts.others(name)):
-            wait_until(is_suspended=True)
-            first = wait_for(lambda: guard_of(home), hosts.logs)
-            os.kill(first, signal.SIGKILL)
-            wait_for(lambda: guard_of(home) not in (0, first), hosts.logs, every_s=EVERY_S)
-            pause(3)
-            assert store.status() == psutil.STATUS_STOPPED
-
-        wait_until(is_suspended=False)
-        hosts.wait_operation()
-        assert home.info("store")["pid"] == store.pid
-        assert "stopping store" not in home.log()
-
-        with frozen(hosts, *hosts.others(name)):
-            wait_for(lambda: home.log().count("suspended store") >= 2, hosts.logs, every_s=EVERY_S)
-            wait_until(is_suspended=True)
-            pause(0.5)  # the guard arms the kill after it has sent the signals
-
-            # The agent would stop the program of a dead supervisord, if a master told it to.
-            os.kill(home.agent_pid(), signal.SIGKILL)
-            os.kill(home.pid, signal.SIGKILL)
-            wait_for(lambda: not alive(store.pid), hosts.logs, every_s=EVERY_S)
-        hosts.kill_host(name)
+        site = Site(hosts)
+        reload_standbys(site)
+        kill_guard_during_suspension(site)
+        restart_during_suspension(site)
+        kill_supervisord_during_suspension(site)

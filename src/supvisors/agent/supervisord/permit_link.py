@@ -25,6 +25,7 @@ from supvisors.supervision.liveness_probe import ProbeEndpoint
 from supvisors.supervision.permits.network import Endpoints
 
 RECONNECT_S: Final = 0.1
+GONE_RETRY_S: Final = 1.0
 #: How long the exchange may take to begin before the host is reported as unprotected.
 PROTECTION_GRACE_S: Final = 30.0
 #: How often the name of a director that does not answer is looked up again.
@@ -74,7 +75,7 @@ class PermitLink:
         self._wanted: ConfigurePermits | None = None
         self._task: asyncio.Task[None] | None = None
         self._writer: asyncio.StreamWriter | None = None
-        #: Since when no guard can have been running, because supervisord and its guard are gone.
+        #: Since when no guard can have been running, because its socket is gone.
         self._gone_s: float | None = None
         self._protected_s = self._loop.time()
         #: By host string, its IP addresses, and when they were last looked up.
@@ -138,28 +139,27 @@ class PermitLink:
 
     async def _stay_connected(self) -> None:
         while True:
-            try:
-                reader, writer = await asyncio.open_unix_connection(
-                    f"\0{self._hello.permit_socket}"
-                )
-            except ConnectionRefusedError:
-                break
-            except OSError:
-                await asyncio.sleep(RECONNECT_S)
-                continue
+            with suppress(OSError):
+                await self._serve_connection()
+            await asyncio.sleep(RECONNECT_S if self._gone_s is None else GONE_RETRY_S)
 
-            try:
-                # Any user can take the name once supervisord and its guard are gone.
-                if _peer_pid(writer) != self._hello.supervisord_pid:
-                    break
+    async def _serve_connection(self) -> None:
+        try:
+            reader, writer = await asyncio.open_unix_connection(f"\0{self._hello.permit_socket}")
+        except ConnectionRefusedError:  # supervisord has died, or is reloading
+            self._gone_s = self._gone_s or self._loop.time()
+            return
+
+        try:
+            # Any user can take the name once supervisord and its guard are gone.
+            if _peer_pid(writer) == self._hello.supervisord_pid:
+                self._gone_s = None
                 self._writer = writer
                 self._send_config()
                 await self._read(reader)
-            finally:
-                self._writer = None
-                writer.close()
-            await asyncio.sleep(RECONNECT_S)
-        self._gone_s = self._loop.time()
+        finally:
+            self._writer = None
+            writer.close()
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
         with suppress(OSError):

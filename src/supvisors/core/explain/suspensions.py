@@ -129,10 +129,12 @@ class Suspensions:
 
         # With a master, the directors are not gone, and `cluster recover` would be rejected.
         hint = f"check the network between {host} and the directors"
-        if not has_master:
+        if has_master:
+            hint += ", and that it allows UDP on the port of the liveness probe"
+        else:
             hint += (
                 ". If the missing directors are gone for good, run 'supvisors cluster recover' on "
-                "a remaining one"
+                "a remaining one. If they are only cut off, that runs the programs twice"
             )
         return Finding(
             Notice(PROGRAMS_SUSPENDED, text, hint),

@@ -35,12 +35,11 @@ _PROGRAM: Final = (
 class _Watcher(ReadDispatcher):
     """Calls a function in supervisord's loop when a socket is readable."""
 
-    def __init__(self, is_wanted: Callable[[], bool], on_readable: Callable[[], None]) -> None:
-        self._is_wanted = is_wanted
+    def __init__(self, on_readable: Callable[[], None]) -> None:
         self._on_readable = on_readable
 
     def readable(self) -> bool:
-        return self._is_wanted()
+        return True
 
     def handle_read_event(self) -> None:
         self._on_readable()
@@ -70,6 +69,8 @@ class PermitGuard:
         self._socket_map: SocketMap = {}
         self._arguments: list[str] = []
         self._listener: socket.socket | None = None
+        self._descriptors = ExitStack()
+        self._memory = b""
         self._inherited: dict[Descriptor, int] = {}
         self._link: socket.socket | None = None
         self._pid = 0
@@ -84,31 +85,39 @@ class PermitGuard:
         self._options = options
         self._socket_map = options.get_socket_map()
         self._arguments = [state_dir, str(agent_uid)]
-        if self._listener is None:
-            self._listener = self._listen()
-        self._watch(self._listener, lambda: not self.is_started, self._spawn)
-        if self._link is not None:
-            self._adopt(self._link)
+        self._listener = self._listen()
+        if self.is_started:
+            self._spawn()
+        else:
+            self._watch(self._listener, self._spawn)
 
     def _listen(self) -> socket.socket:
-        # The writing end is never used. It closes when supervisord dies, which is its purpose.
-        lifeline, _ = os.pipe()
-        listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-        address = f"supvisors-permits-{secrets.token_hex(16)}"
+        address = self.address or f"supvisors-permits-{secrets.token_hex(16)}"
+        listener = self._descriptors.enter_context(socket.socket(socket.AF_UNIX))
+        listener.setblocking(False)
         listener.bind(f"\0{address}")
         listener.listen()
+
+        # The writing end is never used. It closes when supervisord dies, which is its purpose.
+        lifeline = os.pipe()
+        for end in lifeline:
+            self._descriptors.callback(os.close, end)
+
+        # Some builds of Python lack `memfd_create`.
+        directory = _SHARED_MEMORY if os.access(_SHARED_MEMORY, os.W_OK) else None
+        memory = self._descriptors.enter_context(tempfile.TemporaryFile(dir=directory))  # noqa: SIM115
+        os.pwrite(memory.fileno(), self._memory, 0)
+
         self._inherited = {
             Descriptor.LISTENER: listener.fileno(),
-            Descriptor.LIFELINE: lifeline,
-            Descriptor.MEMORY: _file_in_memory(),
+            Descriptor.LIFELINE: lifeline[0],
+            Descriptor.MEMORY: memory.fileno(),
         }
         self.address = address
         return listener
 
-    def _watch(
-        self, sock: socket.socket, is_wanted: Callable[[], bool], on_readable: Callable[[], None]
-    ) -> None:
-        self._socket_map[sock.fileno()] = _Watcher(is_wanted, self._guard.wrap(on_readable, None))
+    def _watch(self, sock: socket.socket, on_readable: Callable[[], None]) -> None:
+        self._socket_map[sock.fileno()] = _Watcher(self._guard.wrap(on_readable, None))
 
     def _unwatch(self, sock: socket.socket) -> None:
         if self._socket_map.pop(sock.fileno(), None) is not None:
@@ -116,18 +125,39 @@ class PermitGuard:
                 self._options.poller.unregister_readable(sock.fileno())
 
     def end(self, *, is_last: bool) -> None:
-        """Leave supervisord's loop. If it exits, wait until the guard has taken its leave."""
-        for sock in filter(None, (self._listener, self._link)):
-            self._unwatch(sock)
-        if not is_last or self._link is None:
+        """End the guard, after supervisord has stopped all its programs.
+
+        Supervisor closes every descriptor at a reload, so `begin` then starts another guard with
+        the memory of this one.
+        """
+        listener, self._listener = self._listener, None
+        if listener is None:
             return
 
-        self.send({**self._wanted, "programs": [], "is_last": True})
-        self._link.settimeout(2 * FAREWELL_S)
-        with suppress(OSError):
-            while self._link.recv(16):
-                pass
-            os.waitpid(self._pid, 0)
+        with self._descriptors:
+            self._unwatch(listener)
+            if (link := self._link) is not None:
+                self.send({**self._wanted, "programs": [], "is_last": is_last})
+                with suppress(OSError):
+                    self._await_exit(link, is_last=is_last)
+                self._close_link(link)
+
+            memory = self._inherited[Descriptor.MEMORY]
+            self._memory = os.pread(memory, os.fstat(memory).st_size, 0)
+
+    def _await_exit(self, link: socket.socket, *, is_last: bool) -> None:
+        # Before a shutdown, it exits by itself when it has taken leave of the other hosts.
+        if not is_last:
+            link.shutdown(socket.SHUT_WR)
+        link.settimeout(2 * FAREWELL_S)
+        while link.recv(16):
+            pass
+        os.waitpid(self._pid, 0)
+
+    def _close_link(self, link: socket.socket) -> None:
+        self._unwatch(link)
+        link.close()
+        self._link = None
 
     def send(self, wanted: dict[str, Any]) -> None:
         """Replace the guard's list of programs; see `Suspension._wanted`."""
@@ -146,10 +176,9 @@ class PermitGuard:
                 self._is_sent = True
 
     def _spawn(self) -> None:
-        assert self._listener is not None, "the guard is needed only after `begin`"
+        if self._listener is None:
+            return
         self._unwatch(self._listener)
-        if self._link is not None:
-            return  # the guard has outlived a reload, and accepts the connection itself
         self.is_started = True
         self._spawned_s = time.monotonic()
 
@@ -171,12 +200,9 @@ class PermitGuard:
 
         self._link = ours
         self._is_sent = False
-        self._adopt(ours)
-        self.poll()
-
-    def _adopt(self, link: socket.socket) -> None:
         self._options.pidhistory[self._pid] = self
-        self._watch(link, lambda: True, self._read)
+        self._watch(ours, self._read)
+        self.poll()
 
     def _read(self) -> None:
         if self._link is None:
@@ -192,9 +218,7 @@ class PermitGuard:
             self._on_change(json.loads(data))
             return
 
-        self._unwatch(self._link)
-        self._link.close()
-        self._link = None
+        self._close_link(self._link)
         self._guard.log(
             "warn",
             f"the permit guard (pid {self._pid}) was killed or did not run in time, so the kernel "
@@ -207,13 +231,6 @@ class PermitGuard:
 
     def finish(self, _pid: int, _status: int) -> None:
         """Do nothing. Supervisor calls this for the children in its `pidhistory`."""
-
-
-def _file_in_memory() -> int:
-    """Return the descriptor of a file without a name. Some builds of Python lack `memfd_create`."""
-    directory = _SHARED_MEMORY if os.access(_SHARED_MEMORY, os.W_OK) else None
-    with tempfile.TemporaryFile(dir=directory) as file:
-        return os.dup(file.fileno())
 
 
 def _spawn(arguments: list[str], descriptors: dict[Descriptor, int]) -> int:

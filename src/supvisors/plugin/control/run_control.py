@@ -95,8 +95,8 @@ _REJECTIONS: Final = {
     ),
     Rejection.SUSPENDED: (
         "{0} is not started, because this host has no permit from the directors, which may run it "
-        "elsewhere. Hint: reconnect this host or start the other directors. If they are gone for "
-        "good, run 'supvisors cluster recover'"
+        "elsewhere. Hint: reconnect this host or start the other directors. If they are switched "
+        "off for good, run 'supvisors cluster recover'"
     ),
     Rejection.OTHER_RULES: (
         "the master and this host have different self_fence rules for {0}. Hint: if this lasts, "

@@ -129,8 +129,10 @@ class _Guard:
             self._remember()
             self._wait()
 
-        for request in self._holder.requests(now_s(), is_last=True):
-            self._network.ask(request)
+        # After a reload, the next guard still relies on a standing permit.
+        if self._wanted.get("is_last"):
+            for request in self._holder.requests(now_s(), is_last=True):
+                self._network.ask(request)
         self._programs.close()
 
     def _is_finished(self) -> bool:

@@ -151,9 +151,7 @@ class StartConditions:
             return Rejection.ALIVE
         if instruction.surplus_of:
             return Rejection.SURPLUS
-        if instruction.is_disabled:
-            return Rejection.DISABLED
-        return Rejection.SUSPENDED if self.forbids_spawn(program.namespec) else None
+        return Rejection.DISABLED if instruction.is_disabled else None
 
     def forbids_spawn(self, namespec: str) -> bool:
         """Return whether a new process of a program could work beside its replacement."""

@@ -160,6 +160,8 @@ class FailoverPolicy:
             return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
         if self.needs_permit(namespec):
             return Rejection.SELF_FENCED
+        if self._conditions.forbids_spawn(namespec):
+            return Rejection.SUSPENDED
         has_left = any(map(self._has_left, self._unit_of(namespec)))
         was_here = instruction.is_assigned_here or self._programs.get(namespec).run is not None
         return None if was_here and not has_left else Rejection.NOT_HOME

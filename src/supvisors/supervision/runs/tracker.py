@@ -151,6 +151,8 @@ class RunTracker:
         instruction = self.instruction(namespec)
         if instruction.stopped_at and command.generation <= instruction.stopped_at:
             return Rejection.STOPPED
+        if self.conditions.forbids_spawn(namespec):
+            return Rejection.SUSPENDED
 
         self_fence_s = command.self_fence_s
         if self_fence_s not in (0, instruction.self_fence_s):
@@ -183,6 +185,8 @@ class RunTracker:
             return rejection
         if self.failover.needs_permit(namespec):
             return Rejection.SELF_FENCED
+        if self.conditions.forbids_spawn(namespec):
+            return Rejection.SUSPENDED
         overrides = is_trusted and self.conditions.instructions.may_override_stops
         if not overrides and self.conditions.is_stopped(program):
             return Rejection.STOPPED
