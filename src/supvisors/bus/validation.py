@@ -477,7 +477,7 @@ def _check_reports(reports: Sequence[ProgramReport]) -> None:
 
 def _check_run(run: Run) -> None:
     check_names("the incarnation of a run", run.incarnation)
-    check_range(run.run_id, run.generation, run.round, run.stopped_at)
+    check_range(run.run_id, run.generation, run.round, run.stopped_at, run.suspended_ns)
     check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
     check_range(run.fence_change, maximum=PUBLISHED_MAX)  # the master counts on from there
     check_range(run.execution, run.health_restarts, run.failures, run.silent_ms)
