@@ -72,9 +72,8 @@ def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> boo
     """Return whether the run IDs and timestamps in a host's reports are not implausibly high."""
     for report in reports:
         run = report.run
-        if not is_plausible_timestamp(
-            max(report.highest_run_id, run.stopped_at if run else 0), wall_ns
-        ):
+        times_ns = (run.stopped_at, run.suspended_ns) if run else (0,)
+        if not is_plausible_timestamp(max(report.highest_run_id, *times_ns), wall_ns):
             return False
         if run is not None and not is_plausible_run(run, wall_ns):
             return False

@@ -78,7 +78,8 @@ class Suspensions:
             return
 
         duration = format_duration(self._age_s(self._local_ms(address, since_ns)))
-        code = "programs_continued" if event == "continued" else "suspended_programs_ended"
+        has_continued = event == "continued"
+        code = "programs_continued" if has_continued else "suspended_programs_ended"
         self._outbox.note(f"suspended programs {event}", *facts, ("after", duration), code=code)
 
     def current(self) -> tuple[Suspension, ...]:
