@@ -156,6 +156,9 @@ class PermitHolder:
         is_offered = any(each.is_leaving for each in recent)
 
         if is_enough or not (is_offered or self._standing):
+            # Until the directors have heard of that, a power cut here would need an operator.
+            if self._standing:
+                self.ask_soon()
             self._standing.clear()
             self._standing_since_s = None
         elif self._standing_since_s is None:

@@ -119,6 +119,16 @@ def test_only_the_shutdown_that_breaks_the_quorum_is_asked_for_a_standing_permit
     assert host.expires_s() == 163.5
 
 
+def test_a_standing_permit_is_withdrawn_as_soon_as_a_director_is_back() -> None:
+    host = holder()
+    host.receive(ack("gamma", 1.0, is_leaving=True), 1.0)
+    host.receive(ack("gamma", 1.1, is_leaving=True)._replace(is_standing=True), 1.1)
+    assert {each.standing_s for each in host.requests(60.0)} == {math.inf}
+
+    host.receive(ack("beta", 60.0), 60.0)
+    assert {each.standing_s for each in host.requests(60.01)} == {0.0}
+
+
 def test_a_promise_needs_the_revocation_and_covers_the_permit_that_the_host_has_asked_for() -> None:
     director = issuer({})
     director.answer(request(1.0)._replace(permit_s=10.0), 5.0)
