@@ -1,6 +1,7 @@
 """Measures what a client sees while each system keeps one service running on three hosts.
 
     make bench-failover                       outages and idle cost, ten minutes
+    make bench-failover ARGS=defaults         ten power cuts of each kind, fifteen minutes
     make bench-failover ARGS=hangs            hangs with equal health checks, four minutes
     make bench-failover ARGS=fences           overlaps and needless stops of self_fence, six minutes
     make bench-failover ARGS=busy             false failovers beside 16 busy loops, six minutes
@@ -34,6 +35,7 @@ Plan = dict[str, tuple[str, ...]]
 
 ALL = ("cold", "idle", *POWER_CUTS, "crash", "hang", "shutdown", "partition", "pause")
 FENCED = (*POWER_CUTS, "partition", "partition_master")
+DEFAULTS = ("idle", "partition", "partition_master", *POWER_CUTS * 10)
 PARTITIONS = ("partition_in_place", "partition_frozen", "partition_killed")
 SURVIVED = ("master", "agent", "outage")
 STRESSED = ("supvisors-fast", "supvisors-fenced-fast", "supvisors-auto")
@@ -55,6 +57,11 @@ PARTS: dict[str, Plan] = {
         "keepalived-ip": ("cold", "idle", "power_follower", "shutdown"),
         "keepalived-ip-fast": ("power_follower", "shutdown"),
     },
+    "defaults": {
+        "supvisors-defaults": DEFAULTS,
+        "supvisors-defaults-ip": POWER_CUTS * 10,
+        "pacemaker-defaults": DEFAULTS,
+    },
     "fences": {
         "supvisors-fenced-stubborn": PARTITIONS * 5,
         "supvisors-fenced-stubborn-fast": PARTITIONS * 5,
@@ -72,7 +79,7 @@ OUTAGES_S = 480
 STRESS_S = 300
 BUSY_LOOPS = 16
 #: A cluster is stopped after this time, unless `--seconds` asks for more.
-TIMEOUT_S = 660
+TIMEOUT_S = 1200
 
 
 def main() -> int:

@@ -49,6 +49,8 @@ TABLES = (
 )
 #: Each goal has a Supvisors cluster, a peer, the measures, and the highest ratio of the medians.
 RATIOS = (
+    ("supvisors-defaults", "pacemaker-defaults", POWER_CUTS, 0.55),
+    ("supvisors-defaults-ip", "pacemaker-defaults", POWER_CUTS, 0.55),
     ("supvisors-fast", "pacemaker-fast", POWER_CUTS, 0.5),
     ("supvisors-fast", "nomad-fast", POWER_CUTS, 1),
     ("supvisors-fenced", "pacemaker", POWER_CUTS, 1.1),
@@ -98,10 +100,9 @@ def _goals(samples: Samples) -> Iterator[tuple[Goal, float]]:
                 yield Goal(f"`{ours}` / `{peer}`: {measure.rpartition(',')[0]}", limit), ratio
     for (cluster, measure), values in sorted(samples.items()):
         name = f"`{cluster}`: {measure}"
-        system, *variants = cluster.split("-")
-        if system != "supvisors":
+        if not cluster.startswith("supvisors"):
             continue
-        if measure in FALSE_ALARMS or (measure is Measure.OVERLAP and "fenced" in variants):
+        if measure in FALSE_ALARMS or measure is Measure.OVERLAP:
             yield Goal(name, 0), max(values)
         elif measure is Measure.ADDRESS:
             yield Goal(name, ADDRESS_DELAY_S), max(values)

@@ -19,7 +19,7 @@ REPETITIONS = 4
 
 
 def main(directory: Path, name: str, seconds: int, steps: list[str]) -> int:
-    """Run one stress, or each step once and then more power cuts while there is time."""
+    """Run one stress, or the steps and then more of a single power cut while there is time."""
     cluster = SystemUnderTest(directory, name)
     if "stubborn" not in name:  # such a service cannot be moved, because it never stops
         cluster.place_service()
@@ -32,9 +32,10 @@ def main(directory: Path, name: str, seconds: int, steps: list[str]) -> int:
     end_s = time.monotonic() + seconds
     took_s: dict[str, float] = {}
     status = 0
-    for step in steps + [each for each in steps if each in POWER_CUTS] * REPETITIONS:
+    extras = [each for each in POWER_CUTS if steps.count(each) == 1] * REPETITIONS
+    for index, step in enumerate(steps + extras):
         began_s = time.monotonic()
-        if step in took_s and began_s + took_s[step] > end_s:
+        if index >= len(steps) and began_s + took_s[step] > end_s:
             continue
         try:
             STEPS[step](cluster)

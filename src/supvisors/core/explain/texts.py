@@ -197,7 +197,7 @@ _WITHOUT_HOST: Final = frozenset({Reason.HOST_LOST, Reason.HOST_SHUT_DOWN, Reaso
 _PLACES: Final = "run 'supvisors why {name} --verbose' to see where it may run"
 _UNTIL_SUSPENDED: Final = "it can start elsewhere when the copy on {subject} must be suspended"
 _UNTIL_RECONNECTED: Final = (
-    "it waits up to 45 s for {subject}, because the network has only just returned"
+    "it waits up to 35 s for {subject}, because the network has only just returned"
 )
 _FENCED: Final = "self_fence stopped it when {subject} lost contact, and it is not moved {policy}"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"

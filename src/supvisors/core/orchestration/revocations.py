@@ -30,8 +30,9 @@ from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.immutable import replace
 
 #: The ports of a switch return seconds apart after its reboot. A master that has regained its
-#: quorum waits this long for a host, whose suspended programs may have their data in memory.
-RECONNECT_WAIT_S: Final = 45.0
+#: quorum waits this long for a host, whose suspended programs may have their data in memory. The
+#: spanning tree protocol blocks a port for 30 s.
+RECONNECT_WAIT_S: Final = 35.0
 
 
 @dataclass(slots=True)
