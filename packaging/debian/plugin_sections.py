@@ -347,8 +347,8 @@ def consequences(sections: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
     # XML rules can have self_fence too, so the exception is stated even without a name.
     names = f", as in {', '.join(fenced)}," if fenced else ""
     yield (
-        f"programs with a self_fence of auto or a number{names} stop on this host within seconds, "
-        "unless they are paused. All others keep running."
+        f"programs with a self_fence of auto or a number{names} can stop on this host within "
+        "seconds, unless they are paused. All others keep running."
     )
     if autostarted:
         yield (

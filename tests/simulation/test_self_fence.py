@@ -15,7 +15,16 @@ from supvisors.domain.model import ProcessStatus, Topology
 from tests.support.checker.history import Ending, Run
 from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.runs import run_world
-from tests.support.sim.self_fence import AUTO_S, MESH, NATS, SELF_FENCE_S, STAR, cluster, endings
+from tests.support.sim.self_fence import (
+    AUTO_S,
+    MESH,
+    NATS,
+    SELF_FENCE_S,
+    STAR,
+    cluster,
+    endings,
+    without_guards,
+)
 from tests.support.sim.supervisord import Supervisord
 from tests.support.sim.world import World
 
@@ -28,7 +37,6 @@ LONG: Final = pytest.mark.long("soak")
     [
         pytest.param(MESH, "gamma", "cut off", marks=LONG),
         (MESH, "alpha", "cut off"),
-        pytest.param(MESH, "gamma", "kill agent", marks=LONG),
         pytest.param(MESH, "alpha", "freeze agent", marks=LONG),
         pytest.param(MESH, "gamma", "lose supervisord", marks=LONG),
         pytest.param(STAR, "delta", "cut off", marks=LONG),
@@ -43,6 +51,65 @@ def test_program_is_fenced_before_it_moves(topology: Topology, host: str, kind: 
     first, second = endings(cluster(topology, host, *faults))
     assert first == (host, Ending.FENCED)
     assert second[0] != host
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("topology", "faults"),
+    [
+        (MESH, [("kill agent", "gamma")]),
+        (MESH, [("kill agent", name) for name in NAMES[:3]]),
+        (MESH, [("freeze supervisord", "gamma")]),
+        (MESH, [("shut down", "alpha"), ("shut down", "beta")]),
+        (NATS, [("all servers down",)]),
+    ],
+)
+def test_the_directors_keep_a_program_running_without_a_master(
+    topology: Topology, faults: list[tuple[str, ...]]
+) -> None:
+    world = cluster(topology, "gamma", *(Fault(30.0, k, tuple(who), 30.0) for k, *who in faults))
+    assert endings(world) == [("gamma", None)]
+
+
+@pytest.mark.slow
+def test_a_replacement_waits_for_the_acknowledgements_that_have_outlasted_the_agent() -> None:
+    faults = Fault(20.0, "kill agent", ("gamma",), 70.0), Fault(45.0, "cut off", ("gamma",), 40.0)
+    world = cluster(MESH, "gamma", *faults)
+    assert endings(world) == [("gamma", Ending.FENCED), ("beta", None)]
+    old, new = world.history.runs
+    assert 45.0 < old.stopping_s < old.end_s < new.start_s < 45.0 + SELF_FENCE_S[MESH] * 4 / 3 + 1
+
+
+@pytest.mark.slow
+def test_standbys_that_return_do_not_replace_a_host_with_a_standing_permit() -> None:
+    standbys = (Fault(30.0, "shut down", (name,), 20.0) for name in ("alpha", "beta"))
+    world = cluster(MESH, "gamma", *standbys, Fault(40.0, "cut off", ("gamma",), 70.0))
+    assert endings(world) == [("gamma", None)]
+
+
+@pytest.mark.slow
+def test_a_shutdown_of_all_hosts_leaves_a_program_its_stopwaitsecs() -> None:
+    standbys = (Fault(30.0, "shut down", (name,), 20.0) for name in ("alpha", "beta"))
+    world = cluster(MESH, "gamma", Fault(30.0, "shut down", ("gamma",), 60.0), *standbys)
+    assert len(endings(world)) == 2
+    old, _ = world.history.runs
+    assert old.end_s - old.stopping_s == pytest.approx(9.0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("kind", "copies"), [("cut off", 2), ("kill agent", 1)])
+def test_a_firewall_that_drops_the_acknowledgements_leaves_the_permit_to_the_master(
+    kind: str, copies: int
+) -> None:
+    world = cluster(MESH, "gamma", Fault(30.0, kind, ("gamma",), 40.0))
+    world.guards.blocked.add("gamma")
+    assert len(endings(world)) == copies
+
+
+@pytest.mark.slow
+def test_a_host_without_a_guard_is_replaced_when_its_agent_is_down() -> None:
+    world = without_guards(cluster(MESH, "gamma", Fault(30.0, "kill agent", ("gamma",), 40.0)))
+    assert endings(world) == [("gamma", Ending.FENCED), ("beta", None)]
 
 
 @pytest.mark.slow
@@ -85,7 +152,8 @@ def test_auto_survives_a_killed_agent_and_a_short_outage(topology: Topology, hos
 def test_new_master_waits_for_the_permits_that_only_another_voter_has_confirmed() -> None:
     """Beta's own last confirmation is ten seconds older than alpha's last permit."""
     faults = Fault(20.0, "cut", ("alpha", "beta"), 50.0), Fault(30.0, "cut off", ("alpha",), 40.0)
-    assert endings(cluster(MESH, "alpha", *faults, self_fence_s=10))[0] == ("alpha", Ending.FENCED)
+    world = without_guards(cluster(MESH, "alpha", *faults, self_fence_s=10))
+    assert endings(world)[0] == ("alpha", Ending.FENCED)
 
 
 @LONG
@@ -98,7 +166,7 @@ def test_master_that_is_elected_during_the_partition_waits_for_the_whole_permit(
 def deposed_master() -> World:
     """Return a star whose master keeps its member, but loses the other directors."""
     cuts = [("alpha", "beta"), ("alpha", "gamma"), ("delta", "beta"), ("delta", "gamma")]
-    return cluster(STAR, "delta", *(Fault(30.0, "cut", pair, 70.0) for pair in cuts))
+    return without_guards(cluster(STAR, "delta", *(Fault(30.0, "cut", p, 70.0) for p in cuts)))
 
 
 @pytest.mark.slow
@@ -174,7 +242,7 @@ def test_program_is_not_listed_on_two_hosts_when_its_old_host_returns(
         emit(outbox, output)
 
     monkeypatch.setattr(Outbox, "emit", record)
-    world = cluster(MESH, "gamma", Fault(20.0, kind, ("gamma",), 25.0))
+    world = without_guards(cluster(MESH, "gamma", Fault(20.0, kind, ("gamma",), 25.0)))
     act = world.hosts["gamma"].when_awake
     world.scheduler.schedule(21.0, lambda: act(lambda each: each.crash(("shop", "db"))))
     assert endings(world)[-1] == ("beta", None)

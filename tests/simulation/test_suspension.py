@@ -9,7 +9,9 @@ import pytest
 
 from supvisors.core.explain.health import assess_health
 from supvisors.core.orchestration.revocations import RECONNECT_WAIT_S
-from supvisors.domain.model import HealthLevel, Topology
+from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.outputs import LogEntry, Output, Publish
+from supvisors.domain.model import HealthLevel, ProcessStatus, Topology
 from tests.support.checker.history import Ending
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
@@ -46,6 +48,39 @@ def test_a_host_that_is_cut_off_suspends_its_copy_and_never_continues_it(
     assert (where, old.ending) == (host, Ending.STOPPED_BY_AGENT)
     assert suspended_s < new.start_s
     assert old.end_s - old.stopping_s < 1  # its stop would take 9 s
+
+
+@pytest.fixture
+def outputs(monkeypatch: pytest.MonkeyPatch) -> list[Output]:
+    """Collect the outputs of all agents."""
+    emitted: list[Output] = []
+    emit = Outbox.emit
+
+    def record(outbox: Outbox, output: Output) -> None:
+        emitted.append(output)
+        emit(outbox, output)
+
+    monkeypatch.setattr(Outbox, "emit", record)
+    return emitted
+
+
+def test_clients_are_told_when_a_suspension_begins_and_ends(outputs: list[Output]) -> None:
+    world = shop(MESH, "gamma", *(Fault(FAULT_S, "cut off", (name,), 20.0) for name in DIRECTORS))
+    world.scheduler.schedule(FAULT_S, outputs.clear)
+    assert hosts_of_runs(world) == ["gamma"]
+
+    statuses = (o for o in outputs if isinstance(o, Publish) and isinstance(o.body, ProcessStatus))
+    facts = [each.facts for each in statuses if each.facts is not None]
+    assert (facts[0].cause, facts[-1].cause) == ("suspended", "automatic")
+    assert facts[0].reason == "it is suspended, because too few directors acknowledge gamma"
+
+
+def test_a_replaced_copy_that_returns_is_no_conflict(outputs: list[Output]) -> None:
+    world = shop(MESH, "gamma", Fault(FAULT_S, "cut off", ("gamma",), 25.0))
+    assert hosts_of_runs(world) == ["gamma", "beta"]
+    codes = {each.code for each in outputs if isinstance(each, LogEntry)}
+    assert "suspended_programs_ended" in codes
+    assert "conflict_detected" not in codes
 
 
 def test_a_replaced_copy_does_not_continue_even_if_its_replacement_is_lost() -> None:
@@ -122,6 +157,34 @@ def test_standbys_that_return_do_not_replace_a_host_with_a_standing_permit() -> 
     assert shown == [(True, HealthLevel.DOWN)] * 2
     assert not world.guards.suspensions
     assert not any(host.standing_permits for host in world.hosts.values())
+
+
+@pytest.mark.parametrize("topology", [STAR, NATS])
+def test_a_single_director_replaces_no_member_that_has_merely_vanished(topology: Topology) -> None:
+    cut = Fault(FAULT_S, "cut off", ("delta",), 40.0)
+    world = cluster(topology, "delta", cut, is_fenced=False, has_failover=True, director_count=1)
+    hints: list[str] = []
+
+    def look() -> None:
+        agent = world.hosts["alpha"].agent
+        assert agent is not None
+        hints.extend(each.hint for each in agent.view.notices)
+
+    world.scheduler.schedule(FAULT_S + 30, look)
+    assert hosts_of_runs(world) == ["delta"]
+    assert any("--confirm-off delta" in each for each in hints)
+    assert not world.guards.suspensions
+
+
+@pytest.mark.parametrize(("kind", "has_failover"), [("shut down", True), ("lose power", False)])
+def test_a_single_director_replaces_a_member_that_has_shut_down_or_needs_no_fencing(
+    kind: str, has_failover: bool
+) -> None:
+    fault = Fault(FAULT_S, kind, ("delta",), 40.0)
+    world = cluster(
+        STAR, "delta", fault, is_fenced=False, has_failover=has_failover, director_count=1
+    )
+    assert hosts_of_runs(world) == ["delta", "alpha"]
 
 
 def test_after_a_shutdown_of_all_hosts_any_majority_starts_the_program() -> None:

@@ -1,9 +1,9 @@
 """Publishes status changes to clients, in the order of docs/internals/semantics.md, section 2.
 
 Every change of a status is published. An unchanged status is not repeated, except for `address`,
-whose timestamps are refreshed. The order is `process`, `health`, `application`, and then the
-`address` whose loading has changed. When many processes change together, each application is
-published once, so its state does not flap.
+whose timestamps are refreshed, and for a suspension. The order is `process`, `health`,
+`application`, and then the `address` whose loading has changed. When many processes change
+together, each application is published once, so its state does not flap.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from supvisors.core.state.application_table import (
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessFacts
+from supvisors.domain.runs import CauseCode, ProcessCause
 
 #: Most processes have identical facts. Sharing one instance saves memory wherever statuses are
 #: stored.
@@ -46,6 +47,8 @@ class StatusPublisher:
         self._applications = ApplicationTable()
         self._conflicts: set[str] = set()
         self._progress: dict[str, Progress] = {}
+        #: By namespec, the hosts that have suspended the process, each with the reason.
+        self._suspensions: dict[str, dict[str, str]] = {}
 
     def applications(self) -> list[ApplicationStatus]:
         """Return the last published status of each application, sorted by name."""
@@ -60,6 +63,21 @@ class StatusPublisher:
         """Publish the changed statuses of these processes, and then of their applications."""
         for group in dict.fromkeys([p.group for p in touched if self._process(p)]):
             self._application(group)
+
+    def suspension(self, name: str, host: str, reason: str) -> None:
+        """Record why a host has suspended a process, or with '' that it no longer does.
+
+        Supervisor's state stays the same, so the status is repeated with other facts.
+        """
+        process = self._processes.find(name)
+        before = process and self._facts_of(process)
+
+        reasons = {**self._suspensions.pop(name, {}), host: reason}
+        if reasons := {each: text for each, text in reasons.items() if text}:
+            self._suspensions[name] = reasons
+
+        if process and process.status and (facts := self._facts_of(process)) != before:
+            self._outbox.emit(Publish(process.status, facts=facts))
 
     def presumed_end(self, process: Process, address: Address) -> None:
         """Add the state that is assumed for a process on an unreachable host to the history.
@@ -128,7 +146,7 @@ class StatusPublisher:
         has_new_rule = self._processes.take_rule_change(process)
         self._note_conflict(process)
         if after != before:
-            self._outbox.emit(Publish(after, facts=_facts_of(process), gone=not process.infos))
+            self._outbox.emit(Publish(after, facts=self._facts_of(process), gone=not process.infos))
         elif not process.infos:
             self._outbox.emit(PublishRemoval(after))
         elif not health and not has_new_rule:
@@ -182,12 +200,15 @@ class StatusPublisher:
         elif not self._applications.exists(name):
             self._outbox.emit(PublishRemoval(ApplicationStatus(name, ApplicationState.STOPPED)))
 
+    def _facts_of(self, process: Process) -> ProcessFacts:
+        """Return the exit details, restart count and cause from the newest info of a process."""
+        info = process.newest_info
+        if info is None:
+            return ProcessFacts()
 
-def _facts_of(process: Process) -> ProcessFacts:
-    """Return the exit details, restart count and cause from the newest info of a process."""
-    info = process.newest_info
-    return (
-        _shared_facts(info.exit, info.restarts, process.cause)
-        if info is not None
-        else ProcessFacts()
-    )
+        cause = process.cause
+        if self._suspensions and (reasons := self._suspensions.get(process.namespec)):
+            hosts = [each.name for each in process.awake]
+            if hosts and all(host in reasons for host in hosts):
+                cause = ProcessCause(CauseCode.SUSPENDED, reasons[hosts[0]])
+        return _shared_facts(info.exit, info.restarts, cause)

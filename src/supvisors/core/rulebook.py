@@ -36,6 +36,10 @@ class RuleBook(Protocol):
     def group_rules(self) -> Iterable[GroupRule]:
         """All names and patterns of applications, in the form that the plugin needs."""
 
+    @property
+    def has_fencing(self) -> bool:
+        """Whether any rule has `failover` or `self_fence`."""
+
     def is_managed(self, application: str) -> bool:
         """Return whether a name or a pattern in the rules matches an application."""
 
@@ -51,6 +55,7 @@ class _NoRules:
     patterns = ()
     labels = ()
     group_rules = ()
+    has_fencing = False
 
     def is_managed(self, application: str) -> bool:
         return False

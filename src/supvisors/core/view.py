@@ -159,7 +159,7 @@ class ClusterView:
             Those in `addresses` are as old as the last publication.
         is_current: this agent has a master and that master's table.
         suspensions: those on the hosts that report, sorted by process.
-        default_fence_s: the `self_fence` of a program that cannot be suspended.
+        default_fence_s: see `ProcessRule.without_suspension`.
         running: the number of RUNNING copies of processes, by application.
         standbys: for each application with `failover` that should run. A member has none.
     """
@@ -197,7 +197,7 @@ class ClusterView:
     heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     is_current: bool = False
     suspensions: tuple[Suspension, ...] = ()
-    default_fence_s: int = 0
+    default_fence_s: int | None = 0
     running: Mapping[str, int] = field(default_factory=dict)
     jobs: tuple[JobStatus, ...] = ()
     standbys: tuple[StandbyStatus, ...] = ()

@@ -612,7 +612,7 @@ class ProcessRule:
         """Whether it has the `self_fence` `suspend`, which is the default under `failover`."""
         return self.has_failover and self.single and not (self.self_fence or self.is_unfenced)
 
-    def for_commands(self, infos: Collection[ProcessInfo], fence_s: int) -> ProcessRule:
+    def for_commands(self, infos: Collection[ProcessInfo], fence_s: int | None) -> ProcessRule:
         """Return the result of `without_suspension` if no host could suspend the program.
 
         One host is not enough: a member knows only its own section, and would reject a start with a
@@ -622,13 +622,14 @@ class ProcessRule:
             return self
         return self.without_suspension(fence_s)
 
-    def without_suspension(self, fence_s: int) -> ProcessRule:
+    def without_suspension(self, fence_s: int | None) -> ProcessRule:
         """Return the rule of a program that cannot be suspended, with its default `self_fence`.
 
         Args:
-            fence_s: the value of `auto`, or 0 if the cluster suspends nothing either.
+            fence_s: the value of `auto`, or 0 if the cluster suspends nothing either. None keeps
+                the rule, in a cluster whose replacements wait for an operator's confirmation.
         """
-        if not self.suspends or self.is_suspension_explicit:
+        if not self.suspends or self.is_suspension_explicit or fence_s is None:
             return self
         if not fence_s or self.is_pinned:
             return replace(self, is_unfenced=True)

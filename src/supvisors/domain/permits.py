@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum, auto
 from typing import Final
 
 #: With fewer voters, no majority can exist without a host that has merely vanished.
@@ -17,6 +18,24 @@ PERMIT_SHARE: Final = 0.7
 BACKSTOP_FACTOR: Final = 1.05
 #: The master waits for this multiple of the permit, because clocks drift and a signal takes time.
 PERMIT_MARGIN: Final = 1.1
+
+
+class Fencing(StrEnum):
+    """What keeps a program with `failover` from working beside its replacement, by default."""
+
+    #: Nothing is needed on two hosts, and a low quorum lets both sides of a partition work.
+    NONE = auto()
+    #: The directors' permits.
+    PERMITS = auto()
+    #: An operator's confirmation that the host is off, because there are too few directors.
+    CONFIRMATION = auto()
+
+    @staticmethod
+    def of(*, voter_count: int, is_mesh: bool, is_quorum_low: bool) -> Fencing:
+        """Return the method of a cluster."""
+        if voter_count < VOTERS_MIN:
+            return Fencing.NONE if is_mesh else Fencing.CONFIRMATION
+        return Fencing.NONE if is_mesh and is_quorum_low else Fencing.PERMITS
 
 
 @dataclass(frozen=True)
@@ -33,6 +52,8 @@ class PermitConfig:
         blocked: those whose agents are in contact although their guards do not answer.
         secrets: by host, the key of its requests.
         refused: the hosts whose permits the master has revoked.
+        renews_stops: the acknowledgements also count for the programs that `self_fence` stops. That
+            is safe only under a master that revokes them first, which one without a guard may not.
     """
 
     name: str = ""
@@ -43,6 +64,7 @@ class PermitConfig:
     blocked: tuple[str, ...] = ()
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     refused: tuple[str, ...] = ()
+    renews_stops: bool = True
 
     def needed_by(self, host: str) -> int:
         """Return how many other hosts must acknowledge a host. A voter counts for itself."""

@@ -139,8 +139,10 @@ class CauseCode(StrEnum):
     HOST_LOST = "host_lost"
     #: A supervisord or the cluster was shut down.
     SHUTDOWN = "shutdown"
-    #: A host has lost contact with the master, and its permit has expired.
+    #: A host has lost contact with the directors, and its permit has expired.
     SELF_FENCE = "self_fence"
+    #: For the same reason, its host has suspended the process. Only statuses have this code.
+    SUSPENDED = "suspended"
     #: The program ran on more than one host.
     CONFLICT = "conflict"
 

@@ -194,7 +194,7 @@ class SupervisorActions:
             raise RPCError(Faults.FAILED, f"cannot signal PID {pid}: {error.strerror}") from error
 
     def _renew(self, since_s: float, until_ns: int) -> None:
-        self._runs.fence_guards.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
+        self._runs.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
 
     def _change_self_fence(self, namespec: str, run: object) -> None:
         self._runs.change_self_fence(self._hooks(namespec), command_from_json(run))

@@ -121,6 +121,16 @@ class ClusterRules:
     def group_rules(self) -> list[GroupRule]:
         return [GroupRule(a.name, a.is_pattern, bool(a.rule.failover)) for a in self.declared]
 
+    @property
+    def has_fencing(self) -> bool:
+        """Whether any rule has `failover` or `self_fence`."""
+        return any(
+            each.rule.failover
+            or each.default_process_rule.self_fence
+            or any(program.rule.self_fence for program in each.programs)
+            for each in self.declared
+        )
+
     def application_of(self, name: str) -> ManagedApplication | None:
         """Return the element that applies to a group, or None. A name wins over all patterns."""
         if name in OWN_GROUPS:

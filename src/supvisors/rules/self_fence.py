@@ -7,7 +7,7 @@ from typing import Final
 
 from supvisors.config import Settings
 from supvisors.domain.model import Topology
-from supvisors.domain.permits import VOTERS_MIN
+from supvisors.domain.permits import Fencing
 
 #: Stands for `auto` in a parsed rule. `ClusterRules` replaces it when a rule is looked up.
 AUTO: Final = -1
@@ -35,12 +35,14 @@ def auto_s(settings: Settings) -> int:
     return _covering_s(settings, max(_detection_s(settings) + _OUTAGE_S, _RETRANSMISSION_S))
 
 
-def default_fence_s(settings: Settings) -> int:
-    """Return `auto` if a cluster with these options suspends programs, and otherwise 0."""
+def fencing_of(settings: Settings) -> Fencing:
+    """Return how a cluster with these options prevents a second copy by default."""
     count = len(settings.voters) or len(settings.addresses)
-    is_low = not settings.quorum_follows and 2 * settings.quorum <= count
-    may_split = is_low and settings.topology is Topology.MESH
-    return auto_s(settings) if count >= VOTERS_MIN and not may_split else 0
+    return Fencing.of(
+        voter_count=count,
+        is_mesh=settings.topology is Topology.MESH,
+        is_quorum_low=not settings.quorum_follows and 2 * settings.quorum <= count,
+    )
 
 
 def is_unfenced_pair(settings: Settings, host_count: int) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.domain.model import ApplicationRule, CheckKind, ProcessRule
+from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import FENCE_MARGIN, ProgramKind, StartMode
 from supvisors.domain.sections import StartModes
 
@@ -53,37 +54,47 @@ def describe_moves(
         )
     return moves + [
         f"A host stops the self-fenced programs of {group} after {min(times_s)} s without contact "
-        f"with the master. If that host fails, they can start elsewhere after about "
+        f"with the directors. If that host fails, they can start elsewhere after about "
         f"{max(times_s) * FENCE_MARGIN:.0f} s."
         for group, times_s in fenced.items()
     ]
 
 
 def describe_suspensions(
-    rules: _Rules, namespecs: Collection[str], unsuspendable: Collection[str], fence_s: int
+    rules: _Rules,
+    namespecs: Collection[str],
+    unsuspendable: Collection[str],
+    fencing: Fencing,
+    fence_s: int,
 ) -> Iterator[str]:
     """Yield the sentences that say what a host does with its programs when it is cut off.
 
     Args:
         unsuspendable: the programs that a signal cannot suspend.
-        fence_s: their default `self_fence`, or 0 if the cluster suspends nothing.
+        fence_s: their default `self_fence`.
     """
     suspended: dict[str, None] = {}
     stopped = []
     in_vain = []
-    for namespec in sorted(namespecs) if fence_s else ():
+    for namespec in sorted(namespecs) if fencing is not Fencing.NONE else ():
         group, _, name = namespec.partition(":")
         rule = rules.process(group, name)
         if not rule.suspends or rule.is_pinned:
             continue
-        if namespec not in unsuspendable:
+        if namespec not in unsuspendable or fencing is Fencing.CONFIRMATION:
             suspended[group] = None
         elif rule.is_suspension_explicit:
             in_vain.append(namespec)
         else:
             stopped.append(namespec)
 
-    if suspended:
+    if suspended and fencing is Fencing.CONFIRMATION:
+        yield (
+            f"If a host vanishes, the programs of {_listed(list(suspended), 'and')} move only "
+            "after 'supvisors resume --confirm-off HOST', because they may still run there. "
+            "Hint: use three directors, or set self_fence = 0 if a second copy does no harm."
+        )
+    elif suspended:
         yield (
             "A host that is cut off from the directors suspends the programs of "
             f"{_listed(list(suspended), 'and')} before another host replaces them."
@@ -92,7 +103,7 @@ def describe_suspensions(
         yield (
             f"{_listed(stopped, 'and')} cannot be suspended, because a signal does not reach the "
             f"work of a command such as docker, ssh or sudo. So self_fence is auto: a host stops "
-            f"such a program after {fence_s} s without contact with the master."
+            f"such a program after {fence_s} s without contact with the directors."
         )
     if in_vain:
         yield (

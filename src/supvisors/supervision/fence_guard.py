@@ -5,8 +5,8 @@ each process group of the programs, and the kernel sends SIGKILL to that group w
 The programs therefore end even if supervisord, the agent and the guard are all frozen or killed.
 
 The plugin runs this file as a script, so it imports only the standard library. It receives the
-plugin's `Message`s on its standard input, and the agent's renewals on its standard output; both are
-datagram sockets. It writes `ARMED` or an error to its standard error.
+plugin's `Message`s on its standard input, and the renewals of the agent and the permit guard on its
+standard output; both are datagram sockets. It writes `ARMED` or an error to its standard error.
 """
 
 from __future__ import annotations
@@ -67,12 +67,18 @@ def renew_guards(directory: str, incarnation: str, since_s: float) -> None:
 
     This never blocks or raises. The plugin sends the same renewal when it can.
     """
+    with suppress(OSError):
+        names = [n for n in os.listdir(directory) if n.startswith(socket_prefix(incarnation))]
+        send_renewal([os.path.join(directory, name) for name in names], since_s)
+
+
+def send_renewal(paths: Iterable[str], since_s: float) -> None:
+    """Renew the permit of the guards with these sockets. This never blocks or raises."""
     message = Message.RENEW.encode(since_s, now_s())
     with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
-        for name in os.listdir(directory):
-            if name.startswith(socket_prefix(incarnation)):
-                with suppress(OSError):
-                    sender.sendto(message, socket.MSG_DONTWAIT, os.path.join(directory, name))
+        for path in paths:
+            with suppress(OSError):
+                sender.sendto(message, socket.MSG_DONTWAIT, path)
 
 
 def signalling_pipe(target: int, number: int = signal.SIGKILL) -> tuple[int, ...]:

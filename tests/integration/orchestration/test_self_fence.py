@@ -59,20 +59,23 @@ def wait_replaced(scenario: Scenario, host: str) -> None:
     scenario.wait(lambda: set(scenario.running_on(DB)) - {host}, f"{DB} starts elsewhere")
 
 
-def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scenario) -> None:
+def test_program_outlasts_its_agent_but_not_its_supervisord(scenario: Scenario) -> None:
     host = start(scenario, "gamma,beta,alpha", 6, namespaces=False)
     with pytest.raises(Fault, match=r"self_fence.*only the master"):
         scenario.supervisor(scenario.hosts.others(host)[0]).startProcess(DB)
 
+    # Only the permit guard can renew the permit, and supervisord reads the renewals late.
     scenario.stop_agents(host)
-    wait_replaced(scenario, host)
-    assert host in [run.host for run in scenario.recorded("stopping", DB)]
-    scenario.wait_master(*scenario.hosts.others(host))
-    assert scenario.wait_running(DB) != host, "the fenced copy is no longer shown"
-    scenario.start_agents(host)
+    scenario.assert_never(lambda: scenario.starts(DB) > 1, "it is not replaced", 9.0)
+    scenario.stop_agents(*scenario.hosts.others(host))
+    scenario.hosts.signal_supervisord(host, signal.SIGSTOP)
+    pause(8.0)
+    scenario.hosts.signal_supervisord(host, signal.SIGCONT)
+    scenario.start_agents(*scenario.hosts.names)
     scenario.wait_master()
+    assert scenario.recorded("stopping", DB) == []
+    assert (scenario.wait_running(DB), scenario.starts(DB)) == (host, 1)
 
-    host = scenario.wait_running(DB)
     scenario.hosts.signal_supervisord(host, signal.SIGKILL)
     wait_replaced(scenario, host)
     assert host in [run.host for run in scenario.recorded("stopping", DB)]

@@ -33,7 +33,7 @@ SHORT_WAIT_S = 15
 ALONE_S = 10.0
 #: How long the fault of a side program lasts. It exceeds three crashes, and Supervisor's retries.
 SIDE_FAULT_S = 12.0
-#: How long maintenance leaves the cluster without a master. It is twice the shop's `self_fence`.
+#: How long maintenance leaves the cluster without a master. It is several times a permit.
 MAINTENANCE_S = 20.0
 
 

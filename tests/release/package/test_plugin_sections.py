@@ -181,7 +181,7 @@ def test_removal_names_the_programs_that_stop_and_those_that_would_start_twice()
 
     stopped, started = SCRIPT["consequences"](sections)
 
-    assert "a number, as in [program:db], stop" in stopped
+    assert "a number, as in [program:db], can stop" in stopped
     assert "starts [program:redis], [program:web], [program:worker], even if" in started
 
 

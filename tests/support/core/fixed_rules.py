@@ -38,6 +38,9 @@ class FixedRules:
             GroupRule(f"^{name}$" if has_patterns else name, has_patterns, bool(rule.failover))
             for name, rule in self._applications.items()
         ]
+        self.has_fencing = any(each.has_failover for each in self.group_rules) or any(
+            rule.self_fence for rule in self._processes.values()
+        )
         entries = {entry for rule in self._processes.values() for entry in rule.addresses}
         self.labels = sorted(entry[1:] for entry in entries if is_label(entry))
 

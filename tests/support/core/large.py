@@ -71,6 +71,7 @@ class AllManaged:
     applications = ()
     patterns = ("",)
     group_rules = ()
+    has_fencing = False
     labels = ()
 
     def __init__(self, single: bool) -> None:

@@ -103,9 +103,9 @@ LINK_S: Final = 0.02
 JOURNAL_EVENTS: Final = 100_000
 #: The most wake-ups that a core may request for the same instant.
 WAKES_MAX: Final = 20
-#: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
 #: For how long a host that shuts down may need a standing permit.
 SHUTDOWN_S: Final = 15.0
+#: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
 EXIT_WAITS: Final = 20
 #: One of two hosts waits this many times as long.
 HANDOVER_FACTOR: Final = 5

@@ -150,6 +150,7 @@ def with_rules(
             self.applications = rules.applications
             self.patterns = rules.patterns
             self.group_rules = rules.group_rules
+            self.has_fencing = rules.has_fencing
             self.labels = rules.labels
 
         def is_managed(self, application: str) -> bool:

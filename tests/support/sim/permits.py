@@ -122,12 +122,18 @@ class Guard:
                 self._network.suspensions.append((self._host.address, self._host.scheduler.now_s))
             self._host.when_awake(lambda supervisord: supervisord.follow_permit(has_expired))
         self._network.check_one_copy()
+        self._renew(now_s)
 
         due_s = max(self._holder.next_request_s, now_s + self._config.permit_s / 10)
         due_s = min(due_s, math.inf if has_expired else self._holder.expires_s() + 1e-6)
         if due_s < self._wake_s:
             self._wake_s = due_s
             self._host.scheduler.schedule(due_s - now_s, lambda: self._wake(due_s))
+
+    def _renew(self, now_s: float) -> None:
+        if self._supervisord.guarded_runs() and not _is_frozen(self._host):
+            since_s = self._holder.renewal_s(now_s, has_agent=self._host.agent is not None)
+            self._supervisord.unread_renewals.append((since_s, now_s))
 
     def _wake(self, due_s: float) -> None:
         if due_s == self._wake_s:

@@ -37,13 +37,14 @@ def cluster(
     is_fast: bool = False,
     self_fence_s: int = 0,
     has_failover: bool = False,
+    director_count: int = 3,
 ) -> World:
     """Return a cluster whose first master is alpha, and in which a program starts on `host`.
 
     Outside a mesh, delta is a member. The program stops so slowly that its guard must kill it.
     """
-    directors = NAMES[:3]
-    names = directors if topology is MESH else NAMES[:4]
+    directors = NAMES[:director_count]
+    names = directors if topology is MESH else (*directors, NAMES[3])
     heal_s = 1.0 + max(fault.at_s + fault.for_s for fault in faults) if faults else 0.0
     starts_s = dict.fromkeys(names, 0.0)
     tick_s = 0.25 if is_fast else 1.0
@@ -65,6 +66,13 @@ def cluster(
         return World(plan, workload, seed=seed)
     plan = replace(plan, topology=topology, directors=directors)
     return StarWorld(plan, workload, seed=seed)
+
+
+def without_guards(world: World) -> World:
+    """Give all hosts the supervisord of 3.0.0b3, so that only the master renews their permits."""
+    for host in world.hosts.values():
+        host.guards = None
+    return world
 
 
 def endings(world: World) -> list[tuple[str, Ending | None]]:

@@ -130,12 +130,13 @@ class Supervisord:
         self._updates = 0
         self._suspended: set[Key] = set()
         self._is_watching_permit = False
+        #: The arguments of `Permit.renew` from the permit guard, which works during a freeze.
+        self.unread_renewals: list[tuple[float, float]] = []
         #: The programs that this supervisord has given a new guard, even if it has adopted them.
         self._guarded_again: set[str] = set()
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
-        self._rng = rng
-        self._schedule = schedule
+        self._rng, self._schedule = rng, schedule
         self._workload = workload
         self._files = files
         self._symptoms = symptoms
@@ -325,15 +326,20 @@ class Supervisord:
     def renew(self, since_s: float) -> None:
         """Perform an agent's `renew`, which the orphan keeper ignores."""
         if not self.is_dead:
-            self.runs.permit.renew(since_s)
-            for name, run in self._guarded_runs():
+            self.unread_renewals.append((since_s, self._monotonic_s()))
+            self._watch_permit()
+            self._publish_reports()
+
+    def _read_renewals(self) -> None:
+        renewals, self.unread_renewals = self.unread_renewals, []
+        for since_s, arrived_s in () if self.is_dead else renewals:
+            self.runs.permit.renew(since_s, arrived_s)
+            for name, run in self.guarded_runs():
                 renewed_s = self._files.guards.get((name, run.incarnation, run.run_id), -math.inf)
-                is_valid = self._monotonic_s() < renewed_s + run.self_fence_s
+                is_valid = arrived_s < renewed_s + run.self_fence_s
                 is_own = run.incarnation == self.runs.incarnation or name in self._guarded_again
                 if is_valid and is_own:
                     self._files.guards[name, run.incarnation, run.run_id] = max(renewed_s, since_s)
-            self._watch_permit()
-            self._publish_reports()
 
     def follow_permit(self, has_expired: bool) -> None:
         """Record that the permit guard has suspended or continued the programs."""
@@ -371,16 +377,17 @@ class Supervisord:
         self._watch_permit()
         self._publish_reports()
 
-    def _guarded_runs(self) -> list[tuple[str, Run]]:
+    def guarded_runs(self) -> list[tuple[str, Run]]:
         runs = ((each.namespec, each.run) for each in self.runs.programs)
         return [(name, run) for name, run in runs if run and run.is_alive and run.self_fence_s]
 
     def _watch_permit(self) -> None:
         """Stop the fenced programs, and keep checking while any run depends on the permit."""
+        self._read_renewals()
         for name in self.runs.permit.take_fenced():
             group, _, process = name.partition(":")
             self._stop_process((group, process), BY_SELF_FENCE, Ending.FENCED)
-        for name, run in self._guarded_runs():
+        for name, run in self.guarded_runs():
             guard = name, run.incarnation, run.run_id
             renewed_s = self._files.guards.setdefault(guard, self.runs.permit.renewed_s)
             if self._monotonic_s() >= renewed_s + KILL_FACTOR * run.self_fence_s:
@@ -391,7 +398,7 @@ class Supervisord:
             self._is_watching_permit = False
             self._watch_permit()
 
-        if self._guarded_runs() and not self._is_watching_permit:
+        if self.guarded_runs() and not self._is_watching_permit:
             self._is_watching_permit = True
             self._schedule(PERMIT_POLL_S, check_again)
 

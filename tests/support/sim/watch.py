@@ -39,6 +39,7 @@ from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    CauseCode,
     ProcessEvent,
     ProcessState,
     ProcessStatus,
@@ -82,6 +83,7 @@ class AgentObservations:
     folded: Folded = field(default_factory=Folded)
     next_event: dict[str, int] = field(default_factory=dict)
     gone: set[str] = field(default_factory=set)
+    suspended: set[tuple[str, str]] = field(default_factory=set)
     follows: Vote | None = None
     followed: Vote | None = None
     turns: int = 0
@@ -152,8 +154,9 @@ class Watch:
         self._keep_commits(agent, observed)
         if observed.was in ISOLATED_STATES:
             self._isolated_changes_nothing(agent, input_, bodies)
-        for body in bodies:
-            self._check_published(agent, observed, body)
+        for output in outputs:
+            if isinstance(output, Publish):
+                self._check_published(agent, observed, output)
         for output in outputs:
             if isinstance(output, SendHeartbeat):
                 self._check_heartbeat(agent, observed)
@@ -218,12 +221,14 @@ class Watch:
             what = f"{agent.host.address} published {changed[0]} because of {input_}"
             raise InvariantError("an isolated address changes nothing", what)
 
-    def _check_published(self, agent: Agent, observed: AgentObservations, body: Body) -> None:
+    def _check_published(self, agent: Agent, observed: AgentObservations, output: Publish) -> None:
+        body = output.body
         before = observed.folded.last(body)
         if isinstance(body, ProcessEvent):
             self._event_is_next(agent, observed, body)
             return
-        if before == body and not _may_be_repeated(observed, body):
+        is_news = _follow_suspension(observed, output)
+        if before == body and not (is_news or _may_be_repeated(observed, body)):
             raise InvariantError("nothing is repeated", f"{agent.host.address} repeated {body}")
         observed.folded.fold(body)
         if isinstance(body, ProcessStatus) and not _has_members(observed, body.application_name):
@@ -425,6 +430,18 @@ def _has_members(observed: AgentObservations, application: str) -> bool:
         for (group, _), status in observed.folded.processes.items()
         if group == application
     )
+
+
+def _follow_suspension(observed: AgentObservations, output: Publish) -> bool:
+    """Return whether a status reports the beginning or the end of a suspension."""
+    if not isinstance(status := output.body, ProcessStatus):
+        return False
+    key = status.application_name, status.process_name
+    is_suspended = output.facts is not None and output.facts.cause == CauseCode.SUSPENDED
+    if is_suspended == (key in observed.suspended):
+        return False
+    observed.suspended ^= {key}
+    return True
 
 
 def _may_be_repeated(observed: AgentObservations, body: Body) -> bool:

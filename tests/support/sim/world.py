@@ -162,7 +162,7 @@ class World:
 
     def _connect_guards(self) -> Guards:
         guards = Guards(self.hosts, self.conditions.is_cut)
-        if any(rule.suspends for rule in self.workload.process_rules.values()):
+        if any(rule.suspends or rule.self_fence for rule in self.workload.process_rules.values()):
             for host in self.hosts.values():
                 host.guards = guards
         return guards

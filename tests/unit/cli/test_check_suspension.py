@@ -53,6 +53,14 @@ def test_check_says_that_a_cut_off_host_suspends(tmp_path: Path) -> None:
     assert_mentions(summary(tmp_path, "command = true"), "suspends the programs of shop")
 
 
+@pytest.mark.parametrize("command", ["true", "env docker run shop"])
+def test_check_says_that_a_single_director_needs_a_confirmation(
+    tmp_path: Path, command: str
+) -> None:
+    text = summary(tmp_path, f"command = {command}", 1, "cluster = star\ndirectors = alpha")
+    assert_mentions(text, "shop move only after", "--confirm-off", "self_fence = 0")
+
+
 def test_check_says_that_a_client_gets_auto(tmp_path: Path) -> None:
     text = summary(tmp_path, "command = env docker run shop")
     assert_mentions(text, "shop:shop cannot be suspended", "auto", "10 s")

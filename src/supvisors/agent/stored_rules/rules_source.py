@@ -90,6 +90,10 @@ class _LimitedRules:
     def group_rules(self) -> Iterable[GroupRule]:
         return self.stored.group_rules
 
+    @property
+    def has_fencing(self) -> bool:
+        return self.stored.has_fencing
+
     def is_managed(self, application: str) -> bool:
         return self.stored.is_managed(application)
 

@@ -25,11 +25,12 @@ from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
 from supvisors.domain.model import Topology
 from supvisors.domain.notice import WITNESS_HINT, WITNESS_NEEDED
+from supvisors.domain.permits import Fencing
 from supvisors.plugin.config.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.rpc import access
 from supvisors.rules import ClusterRules
-from supvisors.rules.self_fence import auto_s, default_fence_s, is_unfenced_pair
+from supvisors.rules.self_fence import auto_s, fencing_of, is_unfenced_pair
 from supvisors.rules.summary import describe_moves, describe_suspensions
 
 RPC_SECTION: Final = f"rpcinterface:{SECTION}"
@@ -156,10 +157,11 @@ def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) 
         )
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
     may_skip_checks = any(check_command_warnings(reading, rules))
-    fence_s = default_fence_s(settings) if settings is not None else 0
+    fencing = fencing_of(settings) if settings is not None else Fencing.NONE
+    unsuspendable = unsuspendable_programs(reading)
     return (
         *describe_moves(rules, kinds, may_skip_checks=may_skip_checks),
-        *describe_suspensions(rules, kinds, unsuspendable_programs(reading), fence_s),
+        *describe_suspensions(rules, kinds, unsuspendable, fencing, rules.auto_fence_s),
     )
 
 

@@ -16,7 +16,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import AddressSet
 from supvisors.domain.model import AddressState, Topology
-from supvisors.domain.permits import PERMIT_SHARE, VOTERS_MIN, PermitConfig, needed_of
+from supvisors.domain.permits import PERMIT_SHARE, Fencing, PermitConfig, needed_of
 
 #: A director's port counts as blocked if only its guard is silent for this many inactivity
 #: timeouts. By then its agent has reported it if this host's packets do not arrive at all.
@@ -28,6 +28,7 @@ class Acknowledgements:
 
     Attributes:
         has_guard: the local supervisord has a permit guard.
+        permit_s: see `PermitConfig`.
         regained_s: the last tick at which this agent had lost contact with a majority of the
             voters, or `NEVER`. The time before its first majority does not count.
     """
@@ -41,7 +42,7 @@ class Acknowledgements:
         self._coordinator = coordinator
         self._table = coordinator.table
         self._limits = coordinator.detector.limits
-        self._permit_s = PERMIT_SHARE * self._limits.inactivity_s
+        self.permit_s = PERMIT_SHARE * self._limits.inactivity_s
         self.regained_s = NEVER
         self._has_had_majority = False
 
@@ -49,29 +50,37 @@ class Acknowledgements:
         self._refused: set[str] = set()
         self._has_changed_hosts = False
         self._sent: ConfigurePermits | None = None
-        #: The last rules, and whether any of them has `failover`.
+        #: The last rules, and their `has_fencing`.
         self._rules: tuple[object, bool] = None, False
+        self._renews_stops = True
         #: By director, since when its agent has been in contact while its guard was silent.
         self._blocked_since_s: dict[str, float] = {}
 
     @property
-    def is_enabled(self) -> bool:
-        """Whether hosts need permits. A member assumes so, because it does not know the voters."""
-        if not self._may_need_permits or self._coordinator.directors.is_member:
-            return self._may_need_permits
-
-        # With a lower quorum, the operator has chosen to let both sides of a partition work.
-        quorum = self._coordinator.quorum
-        has_one_master = self._coordinator.topology is not Topology.MESH or not quorum.is_low
-        return has_one_master and len(quorum.voters) >= VOTERS_MIN
+    def fencing(self) -> Fencing:
+        """The method in use. A member does not know the voters, and assumes all directors."""
+        is_member = self._coordinator.directors.is_member
+        return self._fencing_with(self._directors if is_member else self._coordinator.quorum.voters)
 
     @property
-    def _may_need_permits(self) -> bool:
-        """Whether the rules and the directors, which members know too, call for permits."""
+    def common_fencing(self) -> Fencing:
+        """The same, but from facts on which the directors and the members agree."""
+        is_mesh = self._coordinator.topology is Topology.MESH
+        return self.fencing if is_mesh else self._fencing_with(self._directors)
+
+    def _fencing_with(self, voters: AddressSet) -> Fencing:
+        if not self._has_fencing:
+            return Fencing.NONE
+        is_mesh = self._coordinator.topology is Topology.MESH
+        is_low = is_mesh and self._coordinator.quorum.is_low
+        return Fencing.of(voter_count=len(voters), is_mesh=is_mesh, is_quorum_low=is_low)
+
+    @property
+    def _has_fencing(self) -> bool:
         rules = self._processes.rules
         if rules is not self._rules[0]:
-            self._rules = rules, any(each.has_failover for each in rules.group_rules)
-        return self._rules[1] and len(self._directors) >= VOTERS_MIN
+            self._rules = rules, rules.has_fencing
+        return self._rules[1]
 
     @property
     def _directors(self) -> AddressSet:
@@ -111,6 +120,12 @@ class Acknowledgements:
         answering = voters - self._addresses.set_of(silent)
         if self._has_had_majority and 2 * (present | answering).count_in(voters) <= len(voters):
             self.regained_s = now_s
+
+        master = self._coordinator.leadership.master
+        if master is self._addresses.local:
+            self._renews_stops = True
+        elif master is not None and master.heartbeat is not None:
+            self._renews_stops = master.heartbeat.has_guard
         self._configure()
 
     def handle_call(self, call: Call) -> bool:
@@ -142,26 +157,26 @@ class Acknowledgements:
             return
 
         # After `cluster recover`, only an answer can tell the members that they need no permit.
-        has_members = self._may_need_permits and coordinator.topology is not Topology.MESH
-        if not (self.is_enabled or has_members):
+        if self.common_fencing is not Fencing.PERMITS:
             self._has_changed_hosts = True
-            self._emit(ConfigurePermits(PermitConfig(local.name, self._permit_s)))
+            self._emit(ConfigurePermits(PermitConfig(local.name, self.permit_s)))
             return
 
         voters = self._directors if is_member else coordinator.quorum.voters
-        needed = needed_of(len(voters)) if self.is_enabled else 0
+        needed = needed_of(len(voters)) if self.fencing is Fencing.PERMITS else 0
         directors = self._addresses.of(voters - local.as_set)
         oldest_s = self._clock.now - BLOCKED_AFTER_TIMEOUTS * self._limits.inactivity_s
         secrets, refused = self._hosts()
         config = PermitConfig(
             local.name,
-            self._permit_s,
+            self.permit_s,
             needed=None if is_member else needed,
             is_voter=not is_member and local in voters,
             directors=tuple(each.name for each in directors),
             blocked=tuple(name for name, at_s in self._blocked_since_s.items() if at_s <= oldest_s),
             secrets={} if is_member else secrets,
             refused=refused,
+            renews_stops=self._renews_stops,
         )
 
         machines = ((each.name, coordinator.machine_of(each)) for each in directors)

@@ -109,6 +109,7 @@ class Hosts:
             is_shutting_down=is_present and address.stream.leaving == "shutdown",
             contact_s=received_s if state is HostState.LOST and received_s != NEVER else None,
             cut_from=self._cut_from(address),
+            has_guard=self._has_permit_guard(address),
             permit=before.permit,
         )
 
@@ -259,6 +260,14 @@ class Hosts:
         record = self._table.get(("host", "", name))
         return record if isinstance(record, HostRecord) else None
 
+    def _has_permit_guard(self, address: Address) -> bool:
+        if address is self._addresses.local:
+            return self._has_guard
+        if address.heartbeat is not None:
+            return address.heartbeat.has_guard
+        stored = self.record(address.name)
+        return stored is not None and stored.has_guard
+
     def _needs_loss_record(self, address: Address) -> bool:
         is_absent = self._coordinator.absences.is_absent(address.name)
         return not is_absent and self.record(address.name) is not None
@@ -321,7 +330,7 @@ class Hosts:
                 machine=machine,
                 is_released=False,
                 labels=host.labels,
-                has_guard=self._has_guard if is_local else _has_guard(address, stored),
+                has_guard=self._has_permit_guard(address),
             )
             if machine is None and address.liveness.relay is not None:
                 record = replace(record, machine=self._coordinator.holders.holder(address))
@@ -344,12 +353,6 @@ class Hosts:
         if HostState.LATE in states:
             return None
         return bool(states) and HostState.UNREACHABLE not in states
-
-
-def _has_guard(address: Address, stored: HostRecord | None) -> bool:
-    if address.heartbeat is not None:
-        return address.heartbeat.has_guard
-    return stored is not None and stored.has_guard
 
 
 def _info(assignment: Assignment, run: RunRecord) -> ProcessInfo:

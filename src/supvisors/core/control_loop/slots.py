@@ -40,6 +40,7 @@ from supvisors.domain.model import (
     process_index,
 )
 from supvisors.domain.notice import Notice
+from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import ACTIVE_PHASES, LoadedRules, ProgramReport, StartMode, UpdateStage
 
 
@@ -52,7 +53,7 @@ class Slots:
     Attributes:
         hosts: by name; the caller keeps them up to date.
         ending: the command that restarts or shuts down the cluster, or None.
-        inherited_s, rules_at: see `Cluster`.
+        inherited_s, rules_at, fencing: see `Cluster`.
         off_before_update: the programs that only the release of an unfinished or reverted
             deployment may have switched on.
         marks, floating_addresses: the caller notifies them of changes.
@@ -91,7 +92,7 @@ class Slots:
         self.hosts = hosts
         self.ending: Cause | None = None
         self.inherited_s: float | None = None
-        self.has_permits = False
+        self.fencing = Fencing.NONE
         self.rules_at = 0
         self.off_before_update: frozenset[str] = frozenset()
         self.marks = ReleaseMarks(shared, self._table)
@@ -113,7 +114,7 @@ class Slots:
             self.inherited_s,
             self.rules_at,
             self._detector.quorum_since_s,
-            self.has_permits,
+            self.fencing,
         )
 
     def record(self, application: str) -> ApplicationRecord:

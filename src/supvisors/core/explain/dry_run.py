@@ -29,6 +29,8 @@ from supvisors.core.reconciler.model import (
     Cluster,
     Host,
     HostState,
+    LostPermit,
+    PermitWait,
     Reason,
     Result,
     Slot,
@@ -38,6 +40,7 @@ from supvisors.core.reconciler.model import (
     Unmet,
 )
 from supvisors.core.reconciler.moves import EVACUATIONS
+from supvisors.core.reconciler.permits import depends_on_master
 from supvisors.core.reconciler.placement import defects_of, drawbacks_of
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.view import ClusterView
@@ -50,7 +53,7 @@ from supvisors.domain.model import (
     namespec,
 )
 from supvisors.domain.notice import with_details
-from supvisors.domain.permits import needed_of
+from supvisors.domain.permits import Fencing, needed_of
 from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
@@ -208,7 +211,10 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
 
     simulation = _Simulation(cluster, [_without(only_there, each) for each in applications])
     before = cluster.host(host)
-    simulation.hosts[host] = Host(HostState.LOST, before.incarnation, node=before.node)
+    permit = LostPermit(PermitWait.STANDING) if cluster.fencing is Fencing.CONFIRMATION else None
+    simulation.hosts[host] = Host(
+        HostState.LOST, before.incarnation, node=before.node, permit=permit
+    )
     fenced: dict[tuple[float, int], list[str]] = {}
     for slot in simulation.managed_slots():
         for run in slot.live_runs:
@@ -245,11 +251,11 @@ def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) 
     if not _why_no_master(view, off) or running <= off:
         return ""
 
-    _, applications = snapshot(None)
+    cluster, applications = snapshot(None)
     names = [
         each.record.name
         for each in applications
-        if any(run.self_fence_s for slot in each.slots for run in slot.live_runs)
+        if any(depends_on_master(cluster, run) for slot in each.slots for run in slot.live_runs)
     ]
     if not names:
         return ""
@@ -261,7 +267,7 @@ def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) 
 
 
 def suspension_warning(view: ClusterView, snapshot: SnapshotSource, lost: str) -> str:
-    """Return a warning if the remaining hosts would suspend programs after a sudden loss, or ''.
+    """Return a warning if the remaining hosts would fence programs after a sudden loss, or ''.
 
     An orderly shutdown needs none, because it leaves those hosts a standing permit.
     """
@@ -270,23 +276,29 @@ def suspension_warning(view: ClusterView, snapshot: SnapshotSource, lost: str) -
         return ""
 
     cluster, applications = snapshot(None)
-    names = [
-        each.record.name
-        for each in applications
-        if any(_would_be_suspended(slot, left) for slot in each.slots)
-    ]
-    if not names or not cluster.has_permits:
+    names: dict[str, dict[str, None]] = {}
+    for each in applications if cluster.has_permits else ():
+        for slot in each.slots:
+            if effect := _effect_without_permit(cluster, slot, left):
+                names.setdefault(effect, {})[each.record.name] = None
+    if not names:
         return ""
+
+    effects = (f"{', '.join(each)} would be {effect}" for effect, each in names.items())
     return (
-        f"if {lost} fails, too few directors are left, so {', '.join(names)} would be suspended "
-        "until one returns. An orderly shutdown suspends nothing"
+        f"if {lost} fails, too few directors are left, so {' and '.join(effects)} until one "
+        "returns. An orderly shutdown interrupts nothing"
     )
 
 
-def _would_be_suspended(slot: Slot, hosts: Set[str]) -> bool:
-    can_move = slot.rule.suspends and not slot.desired.is_paused
-    runs = (run for run in slot.live_runs if run.address in hosts)
-    return can_move and any(set(slot.candidates) - {run.address} for run in runs)
+def _effect_without_permit(cluster: Cluster, slot: Slot, hosts: Set[str]) -> str:
+    """Return what these hosts would do to a program without the directors' permit, or ''."""
+    runs = [run for run in slot.live_runs if run.address in hosts]
+    if any(run.self_fence_s and not depends_on_master(cluster, run) for run in runs):
+        return "stopped"
+
+    can_move = any(set(slot.candidates) - {run.address} for run in runs)
+    return "suspended" if can_move and slot.rule.suspends and not slot.desired.is_paused else ""
 
 
 def _why_no_master(view: ClusterView, lost: Set[str]) -> str:

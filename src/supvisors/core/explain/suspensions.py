@@ -33,6 +33,7 @@ class Suspensions:
         self._processes = shared.processes
         self._clock = shared.clock
         self._outbox = shared.outbox
+        self._publisher = shared.publisher
         #: The suspended runs, by namespec and host.
         self._runs: dict[tuple[str, str], Run] = {}
 
@@ -52,6 +53,9 @@ class Suspensions:
                 self._runs[name, host] = run
                 if before is None or before.suspended_ns != since_ns:
                     entries[host, "suspended"][name] = since_ns
+            if since_ns or before is not None:
+                reason = f"it is suspended, because {_why(host)}" if since_ns else ""
+                self._publisher.suspension(name, host, reason)
 
         for (host, event), times_ns in entries.items():
             if (address := self._addresses.get(host)) is not None:

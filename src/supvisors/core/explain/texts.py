@@ -40,6 +40,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     application_of,
 )
+from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import (
     BY_AUTOSTART,
     BY_COMMAND,
@@ -195,6 +196,9 @@ _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
 _WITHOUT_HOST: Final = frozenset({Reason.HOST_LOST, Reason.HOST_SHUT_DOWN, Reason.NO_HOST_FITS})
 _PLACES: Final = "run 'supvisors why {name} --verbose' to see where it may run"
+_MAY_STILL_RUN: Final = "it is not started elsewhere, because it may still run on {host}"
+_AFTER_PAUSE: Final = " after its pause, or after a shutdown of the other hosts"
+_FEW_DIRECTORS: Final = ", and an automatic failover needs three directors or self_fence = 0"
 _UNTIL_SUSPENDED: Final = "it can start elsewhere when the copy on {subject} must be suspended"
 _UNTIL_RECONNECTED: Final = (
     "it waits up to 35 s for {subject}, because the network has only just returned"
@@ -484,14 +488,14 @@ def _explanation_template(cluster: Cluster, outcome: SlotOutcome) -> str:
     run = slot.run
 
     if reason in _WITHOUT_HOST and slot.awaits_confirmation:
-        return (
-            "it is not started elsewhere, because it may still run on {host} after its pause, or "
-            "after a shutdown of the other hosts"
-        )
+        has_few_directors = cluster.fencing is Fencing.CONFIRMATION and slot.rule.suspends
+        return _MAY_STILL_RUN + (_FEW_DIRECTORS if has_few_directors else _AFTER_PAUSE)
     if reason is Reason.HOST_LOST and run is not None and run.phase is Phase.FENCED:
         return _FENCED
+    if reason is Reason.FENCING and _awaits_reconnection(cluster, outcome):
+        return _UNTIL_RECONNECTED
     if reason is Reason.FENCING and slot.rule.suspends:
-        return _UNTIL_RECONNECTED if _awaits_reconnection(cluster, outcome) else _UNTIL_SUSPENDED
+        return _UNTIL_SUSPENDED
     if reason is Reason.NOT_REQUESTED and run is not None:
         return _NOT_STARTED if run.phase is Phase.START_FAILED else _ENDED
     if reason is Reason.RUNNING_JOB and slot.rule.schedule:
@@ -679,9 +683,10 @@ def hint(
     slot = outcome.slot
     if outcome.status.reason in _WITHOUT_HOST and (release := release_hint(slot)):
         return release
+    if outcome.status.reason is Reason.FENCING and _awaits_reconnection(cluster, outcome):
+        return confirmation_hint(slot, outcome.status.subject)
     if outcome.status.reason is Reason.FENCING and slot.rule.suspends:
-        is_long = _awaits_reconnection(cluster, outcome)
-        return confirmation_hint(slot, outcome.status.subject) if is_long else ""
+        return ""
     if outcome.status.state is State.UNSCHEDULABLE and (lack := _lack_hint(cluster, slot, info_at)):
         return lack
 

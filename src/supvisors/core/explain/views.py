@@ -229,7 +229,7 @@ class Views:
             return
 
         for run in (assignment.run, *assignment.others):
-            if not (run.is_presumed and run.self_fence_s):
+            if not (run.is_presumed and run.self_fence_s) or run.is_fence_suspended:
                 continue
             address = self._addresses.get(run.address)
             process = self._processes.find(slot.namespec)

@@ -74,10 +74,9 @@ from supvisors.domain.model import (
     ProcessInfo,
     StartingStrategy,
     SupvisorsState,
-    Topology,
     application_of,
 )
-from supvisors.domain.permits import VOTERS_MIN
+from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import BY_SHUTDOWN
 
 _ORDERED_STOPS: Final = ("stop_application", "stop_all_applications")
@@ -526,14 +525,8 @@ class Orchestrator:
 
     def _follow_default_fence(self) -> None:
         """Give `auto` to the programs that cannot be suspended, if the others are suspended."""
-        coordinator = self._coordinator
-        is_fenced = self.acknowledgements.is_enabled
-
-        # A member does not know the voters, and must arrive at the same rule as the master.
-        if coordinator.topology is not Topology.MESH:
-            is_fenced = len(coordinator.quorum.directors) >= VOTERS_MIN
-
-        fence_s = self._shared.auto_fence_s if is_fenced else 0
+        by_fencing = {Fencing.PERMITS: self._shared.auto_fence_s, Fencing.NONE: 0}
+        fence_s = by_fencing.get(self.acknowledgements.common_fencing)
         for namespec in self._shared.processes.set_default_fence(fence_s):
             if not self._is_member:
                 self.control_loop.mark_program(namespec)
@@ -776,7 +769,7 @@ class Orchestrator:
 
     def _advance_permits(self, *, is_tick: bool) -> None:
         self._permits.advance(is_tick=is_tick)
-        self.slots.has_permits = self.acknowledgements.is_enabled
+        self.slots.fencing = self.acknowledgements.fencing
 
         # The master has learned when the permits of its predecessors end, which changes how long
         # it waits for each silent host.

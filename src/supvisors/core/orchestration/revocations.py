@@ -28,6 +28,7 @@ from supvisors.core.reconciler.permits import must_not_continue
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.immutable import replace
+from supvisors.domain.permits import PERMIT_MARGIN, Fencing
 
 #: The ports of a switch return seconds apart after its reboot. A master that has regained its
 #: quorum waits this long for a host, whose suspended programs may have their data in memory. The
@@ -84,7 +85,7 @@ class Revocations:
         """Note that a host, or its record in the table, may have changed."""
         record = self._hosts.record(name)
         is_lost = self._hosts.get(name).state is HostState.LOST
-        if name in self._watched or (record and (record.lost_at or (is_lost and record.has_guard))):
+        if name in self._watched or (record and (record.lost_at or is_lost)):
             self._watched.add(name)
             self._changed.add(name)
 
@@ -129,19 +130,23 @@ class Revocations:
     def _permit_of(self, name: str, *, asks_again: bool) -> LostPermit | None:
         """Return what is known of a host's permit, or None if no replacement needs to wait."""
         record = self._hosts.record(name)
-        if record is None or not record.has_guard or not self._acknowledgements.is_enabled:
+        if record is None or self._hosts.get(name).state is not HostState.LOST:
             return None
-        if self._hosts.get(name).state is not HostState.LOST:
+        if self._needs_confirmation(name):
+            return LostPermit(PermitWait.STANDING, self._write_loss(record).lost_at)
+        if not (record.has_guard and self._acknowledgements.fencing is Fencing.PERMITS):
             return None
 
-        if self._epoch is not None:
-            record = self._write_revocation(record)
+        record = self._write_loss(record, revokes=not self._may_reconnect(name))
         if not record.is_revoked:
             wait = PermitWait.RECONNECTION if record.lost_at else PermitWait.PROMISES
             return LostPermit(wait, record.lost_at)
+
+        # Only the master asks for promises, and only for those that a reboot cannot undo.
         if self._epoch is None or not self._table.is_committed(record.key):
             return LostPermit(PermitWait.PROMISES, record.lost_at)
 
+        # A standing permit is asked about again, because its host may give it up.
         if name not in self._promises:
             self._promises[name] = _Promises()
             asks_again = True
@@ -153,13 +158,24 @@ class Revocations:
         if end_s is None:
             return LostPermit(PermitWait.PROMISES, record.lost_at)
         wait = PermitWait.STANDING if end_s == math.inf else PermitWait.EXPIRY
-        return LostPermit(wait, record.lost_at, end_s)
+        acknowledged_s = end_s - PERMIT_MARGIN * self._acknowledgements.permit_s
+        return LostPermit(wait, record.lost_at, end_s, acknowledged_s)
 
-    def _write_revocation(self, record: HostRecord) -> HostRecord:
+    def _needs_confirmation(self, name: str) -> bool:
+        # With `cluster recover`, an operator has confirmed that the former voters are off.
+        quorum = self._coordinator.quorum
+        address = self._addresses.get(name)
+        is_former_voter = address is not None and address in quorum.directors - quorum.voters
+        return self._acknowledgements.fencing is Fencing.CONFIRMATION and not is_former_voter
+
+    def _write_loss(self, record: HostRecord, *, revokes: bool = False) -> HostRecord:
+        """As the master, record when a host was lost; return its record."""
+        if self._epoch is None:
+            return record
         changed = replace(
             record,
             lost_at=record.lost_at or self._desired.new_timestamp(),
-            is_revoked=record.is_revoked or not self._may_reconnect(record.address),
+            is_revoked=record.is_revoked or revokes,
         )
         if changed != record:
             self._table.write(changed)

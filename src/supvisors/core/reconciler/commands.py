@@ -31,8 +31,8 @@ def with_commands(cluster: Cluster, outcome: SlotOutcome) -> SlotOutcome:
             continue
 
         permit = awaited_permit(cluster, slot, run)
-        at_s = permit.end_s if permit and permit.end_s < math.inf else fenced_s(cluster, run)
-        if at_s is not None and (status.deadline_s is None or at_s < status.deadline_s):
+        at_s = permit.end_s if permit else fenced_s(cluster, run)
+        if at_s is not None and at_s < (status.deadline_s or math.inf):
             status = replace(status, deadline_s=at_s)
 
     commands += _stops_of_excluded_copies(cluster, slot)

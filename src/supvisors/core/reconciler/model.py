@@ -27,6 +27,7 @@ from supvisors.domain.model import (
     ProcessRule,
     StartingStrategy,
 )
+from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
     STABLE_S,
@@ -68,7 +69,8 @@ class PermitWait(StrEnum):
     PROMISES = "promises"
     #: The end of a permit that no longer is renewed.
     EXPIRY = "expiry"
-    #: The host or an operator, because a director has left it a standing permit at its shutdown.
+    #: The host or an operator, because a director has left it a standing permit at its shutdown,
+    #: or because a star or NATS cluster has too few directors to suspend anything.
     STANDING = "standing"
 
 
@@ -79,11 +81,13 @@ class LostPermit:
     Attributes:
         lost_at: see `HostRecord`. Only a later confirmation that the host is off counts.
         end_s: from when the programs are certainly suspended.
+        acknowledged_s: the latest time from which the permit can count.
     """
 
     wait: PermitWait
     lost_at: int = 0
     end_s: float = math.inf
+    acknowledged_s: float = math.inf
 
 
 @immutable
@@ -106,7 +110,8 @@ class Host:
         contact_s: if it is lost, when its last heartbeat arrived. Otherwise, or if none did, None.
         cut_from: the master, if the host is alive but its link to the master is broken. It only
             explains why a command fails.
-        permit: if it is lost and has a permit guard, what is known of its permit.
+        has_guard: its supervisord has a permit guard.
+        permit: if it is lost, what is known of the permit that it may have from the directors.
     """
 
     state: HostState = HostState.LOST
@@ -124,6 +129,7 @@ class Host:
     is_shutting_down: bool = False
     contact_s: float | None = None
     cut_from: str = ""
+    has_guard: bool = False
     permit: LostPermit | None = None
 
     @property
@@ -152,7 +158,6 @@ class Cluster:
         conciliation_strategy: None if the option is not set.
         rules_at: the timestamp of the stored rules, or 0. Earlier failures have a lower `ended_at`.
         inherited_s: no permit of an earlier master began later. None unless the caller is master.
-        has_permits: the directors acknowledge the hosts, which suspend programs without that.
         quorum_since_s: when the caller last gained a quorum, or None while it has none.
     """
 
@@ -168,7 +173,12 @@ class Cluster:
     inherited_s: float | None = None
     rules_at: int = 0
     quorum_since_s: float | None = None
-    has_permits: bool = False
+    fencing: Fencing = Fencing.NONE
+
+    @property
+    def has_permits(self) -> bool:
+        """Whether the directors acknowledge the hosts, which fence their programs without that."""
+        return self.fencing is Fencing.PERMITS
 
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""

@@ -188,6 +188,9 @@ def _with_elapsed_time(
     if assignment.working_ms or not assignment.failed_at:
         return assignment
 
+    # While the master had no quorum, the program was suspended or could not be started.
+    if cluster.quorum_since_s is not None:
+        elapsed_ms = min(elapsed_ms, round(1000 * (cluster.now_s - cluster.quorum_since_s)))
     if not assignment.run.is_alive:
         elapsed_ms = min(elapsed_ms, 1000 * BETWEEN_ATTEMPTS_MAX_S) if ends_gap else 0
     return replace(assignment, failing_ms=assignment.failing_ms + elapsed_ms)

@@ -138,18 +138,19 @@ def _update_on_silent_host(cluster: Cluster, slot: Slot, record: RunRecord) -> R
         if last is not None and last.phase not in ACTIVE_PHASES and not _predates_end(last, record):
             record = _with_report(cluster, record, last)
 
+    # A standing permit never ends, so `pauses.py` holds the program on its host instead.
+    permit = awaited_permit(cluster, slot, record)
+    is_standing = permit is not None and permit.wait is PermitWait.STANDING
+
     # A self-fenced run is over when its permit has expired, even if its host is not declared
     # lost, and no earlier, even if it is.
-    if record.self_fence_s:
-        if not (has_permit_expired and record.is_alive):
+    if record.self_fence_s and not is_standing:
+        if not (has_permit_expired and record.is_alive) or permit is not None:
             return record
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
         return replace(_ended(cluster, record, phase), is_presumed=True)
 
-    # A standing permit never ends, so `pauses.py` holds the program on its host instead.
-    permit = awaited_permit(cluster, slot, record)
-    is_over = permit is None or permit.wait is PermitWait.STANDING
-    if record.is_alive and host.is_gone and is_over:
+    if record.is_alive and host.is_gone and (permit is None or is_standing):
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
         return replace(_ended(cluster, record, phase), is_presumed=True)
 

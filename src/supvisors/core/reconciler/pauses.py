@@ -24,6 +24,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
+from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import Phase
 
 
@@ -93,7 +94,8 @@ def is_unconfirmed(slot: Slot) -> bool:
 
 def with_suspension(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
     """Return the next assigned run of a slot with an up-to-date `is_fence_suspended`."""
-    is_fenced = bool(slot.rule.self_fence) or (slot.rule.suspends and cluster.has_permits)
+    has_default = slot.rule.suspends and cluster.fencing is not Fencing.NONE
+    is_fenced = has_default or bool(slot.rule.self_fence)
     is_suspended = is_fenced and _is_suspended(cluster, slot, run)
     if is_suspended == run.is_fence_suspended:
         return run

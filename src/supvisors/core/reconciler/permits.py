@@ -7,18 +7,36 @@ from __future__ import annotations
 
 from supvisors.core.protocol.records import RunRecord
 from supvisors.core.reconciler.model import Cluster, LostPermit, Slot, SlotOutcome
+from supvisors.domain.immutable import replace
 from supvisors.domain.runs import Run
 
 
 def awaited_permit(cluster: Cluster, slot: Slot, run: RunRecord) -> LostPermit | None:
-    """Return the permit with which a lost host may still continue a live run, or None."""
+    """Return the permit with which a lost host may still continue a live run, or None.
+
+    For a run that is stopped instead of suspended, its `end_s` is when that run is certainly over.
+    """
     permit = cluster.host(run.address).permit
-    if permit is None or cluster.now_s >= permit.end_s or not slot.rule.suspends:
+    if permit is None:
+        return None
+
+    if run.self_fence_s and cluster.has_permits:
+        permit = replace(permit, end_s=permit.acknowledged_s + run.fence_wait_s)
+    elif not slot.rule.suspends:
+        return None
+    if cluster.now_s >= permit.end_s:
         return None
 
     resume = slot.desired.resume
     is_confirmed_off = resume.address == run.address and resume.timestamp > permit.lost_at > 0
     return None if is_confirmed_off else permit
+
+
+def depends_on_master(cluster: Cluster, run: RunRecord) -> bool:
+    """Return whether a run is stopped without a master, because no director renews its permit."""
+    return run.self_fence_s > 0 and not (
+        cluster.has_permits and cluster.host(run.address).has_guard
+    )
 
 
 def is_suspended_old_copy(slot: Slot, run: RunRecord) -> bool:

@@ -16,6 +16,7 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.permits import depends_on_master
 from supvisors.domain.model import ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, SLOW_STOP_S, Phase
 
@@ -130,12 +131,13 @@ def has_crashed(run: RunRecord) -> bool:
 
 
 def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
-    """Return the monotonic time from which a self-fenced run on a silent host counts as ended.
+    """Return the monotonic time at which the master's renewals cannot keep a run alive any more.
 
-    A host stops a program that has `self_fence` when it loses contact with the master. The result
-    is None for other programs, if the host reports, and if the caller is not the master.
+    The result is None without a time in `self_fence`, if the caller is not the master, and if the
+    host reports or the directors still renew its permit. See also `awaited_permit`.
     """
-    return permit_end_s(cluster, run) if run.is_alive else None
+    may_expire = depends_on_master(cluster, run) or cluster.host(run.address).is_gone
+    return permit_end_s(cluster, run) if run.is_alive and may_expire else None
 
 
 def permit_end_s(cluster: Cluster, run: RunRecord) -> float | None:

@@ -21,7 +21,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.moves import is_further_attempt, replacement_status
-from supvisors.core.reconciler.permits import awaited_permit
+from supvisors.core.reconciler.permits import awaited_permit, depends_on_master
 from supvisors.core.reconciler.placement import (
     Obstacle,
     is_removed,
@@ -57,7 +57,6 @@ _REPAIRED: Final = (Reason.CRASHED, Reason.HOST_LOST, Reason.HOST_SHUT_DOWN)
 #: An update replaces the phase of a failed start.
 _FAILED_OR_UPDATED: Final = (Phase.START_FAILED, Phase.STOPPED_BY_UPDATE)
 _INTERRUPTED_BY_SHUTDOWN: Final = (State.STARTING, State.READY, State.OUTDATED, State.RELOCATING)
-_OUT_OF_CONTACT: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostState.SHUT_DOWN})
 
 
 def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
@@ -147,7 +146,8 @@ def _doubtful_status(cluster: Cluster, application: Application, slot: Slot) -> 
         state = cluster.host(run.address).state
 
         # Its host may keep it running until the permit expires.
-        is_fenced = run.self_fence_s and state in _OUT_OF_CONTACT
+        is_cut_off = state is HostState.UNREACHABLE and depends_on_master(cluster, run)
+        is_fenced = is_cut_off or (run.self_fence_s and cluster.host(run.address).is_gone)
         if is_fenced or awaited_permit(cluster, slot, run):
             loss = CauseKind.SELF_FENCE if is_fenced else CauseKind.HOST_LOST
             kind = CauseKind.COLD_START if is_cold_start else loss

@@ -55,6 +55,7 @@ from supvisors.domain.runs import (
     LoadedRules,
     ProcessCause,
     ProgramReport,
+    Run,
 )
 
 
@@ -82,7 +83,7 @@ class ProcessTable:
         conflicts: the processes that run on more hosts than their rule allows.
         reports: the hosts' reports. A change must be applied to them before it is applied to the
             table.
-        default_fence_s: the `self_fence` of a program that cannot be suspended.
+        default_fence_s: see `ProcessRule.without_suspension`.
     """
 
     def __init__(
@@ -104,7 +105,7 @@ class ProcessTable:
         self._health_changes: dict[Process, dict[Address, None]] = {}
         self._rule_changes: set[Process] = set()
         self.reports = Reports()
-        self.default_fence_s = 0
+        self.default_fence_s: int | None = 0
         self.conflicts: set[Process] = set()
 
         #: Only processes that have crashed recently have an entry.
@@ -181,7 +182,7 @@ class ProcessTable:
                 self._managed_runs[address] += process.managed
             self._update_conflict(process)
 
-    def set_default_fence(self, fence_s: int) -> list[str]:
+    def set_default_fence(self, fence_s: int | None) -> list[str]:
         """Change `default_fence_s`, and return the namespecs of the processes with a new rule."""
         if fence_s == self.default_fence_s:
             return []
@@ -288,11 +289,14 @@ class ProcessTable:
             return
 
         # Without self-fencing, the two copies may really have run at the same time.
-        report = self.reports.of_host(address.name).get(process.namespec)
-        run = report.run if report is not None else None
+        run = self._run_at(address, process)
         has_ceased = run is not None and (run.self_fence_s or run.suspended_ns or not run.is_alive)
         if has_ceased and len(process.alive) > 1:
             self.presume_ended(address, process, presumed)
+
+    def _run_at(self, address: Address, process: Process) -> Run | None:
+        report = self.reports.of_host(address.name).get(process.namespec)
+        return report.run if report is not None else None
 
     def replace(
         self, address: Address, infos: Iterable[ProcessInfo], group: str | None = None
@@ -308,8 +312,9 @@ class ProcessTable:
         for info in map(_normalised, infos):
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
-                # A snapshot is current, so a second copy that is not being stopped is a conflict.
-                if info.state is ProcessState.STOPPING:
+                # A snapshot is current, so a second copy that still works is a conflict.
+                run = self._run_at(address, process)
+                if info.state is ProcessState.STOPPING or (run is not None and run.suspended_ns):
                     self._put_unless_replaced(address, process, info)
                 else:
                     self._put(address, process, info)
@@ -493,7 +498,11 @@ class ProcessTable:
             self.crashes[process, address] = crashes
 
     def _update_conflict(self, process: Process) -> None:
-        if process.in_conflict:
+        # A host that returns has its suspended copy until the master has stopped it.
+        runs = (
+            [self._run_at(each, process) for each in process.awake] if process.in_conflict else []
+        )
+        if sum(not (run and run.suspended_ns) for run in runs) > 1:
             self.conflicts.add(process)
         else:
             self.conflicts.discard(process)

@@ -42,7 +42,7 @@ class FenceGuard:
         self.namespecs: dict[str, int] = {}
         self._numbers = itertools.count()
         self.has_exited = False
-        self._path = path
+        self.path = path
         self._socket, from_plugin = socket.socketpair(type=socket.SOCK_DGRAM)
         try:
             with from_plugin, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as from_agent:
@@ -95,7 +95,7 @@ class FenceGuard:
         self.send(last.encode())
         self._socket.close()
         with suppress(OSError):
-            os.unlink(self._path)
+            os.unlink(self.path)
 
     def finish(self, _pid: int, _status: int) -> None:
         """Record the guard's exit. Supervisor calls this for the children in its `pidhistory`."""
@@ -161,6 +161,11 @@ class FenceGuards:
         for permit_s, each in self._guards.items():
             if permit_s != except_permit_s and namespec in each.namespecs:
                 each.remove(namespec)
+
+    @property
+    def paths(self) -> list[str]:
+        """The sockets on which the guards accept renewals."""
+        return [each.path for each in self._guards.values()]
 
     @property
     def is_overdue(self) -> bool:

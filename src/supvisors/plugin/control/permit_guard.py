@@ -25,6 +25,7 @@ from supvisors.supervision.permits.issuer import FAREWELL_S
 
 #: A guard that keeps failing is started again at most this often.
 RESPAWN_SPACING_S: Final = 1.0
+_REPORT_BYTES_MAX: Final = 128
 _SHARED_MEMORY: Final = "/dev/shm"
 _PROGRAM: Final = (
     "import sys; sys.path.append(sys.argv.pop()); "
@@ -55,16 +56,23 @@ class PermitGuard:
 
     Args:
         on_change: called with True when the host's permit has expired, and False when it is back.
+        on_renewal: called with the arguments of `Permit.renew`.
 
     Attributes:
         address: of the abstract Unix socket for the agent, or '' if it could not be created.
         is_started: a guard has been started, and is replaced whenever it exits.
     """
 
-    def __init__(self, guard: Guard, on_change: Callable[[bool], None]) -> None:
+    def __init__(
+        self,
+        guard: Guard,
+        on_change: Callable[[bool], None],
+        on_renewal: Callable[[float, float], None],
+    ) -> None:
         self.address = ""
         self._guard = guard
         self._on_change = on_change
+        self._on_renewal = on_renewal
         self._options: ServerOptions  # set by `begin`
         self._socket_map: SocketMap = {}
         self._arguments: list[str] = []
@@ -150,7 +158,7 @@ class PermitGuard:
         if not is_last:
             link.shutdown(socket.SHUT_WR)
         link.settimeout(2 * FAREWELL_S)
-        while link.recv(16):
+        while link.recv(_REPORT_BYTES_MAX):
             pass
         os.waitpid(self._pid, 0)
 
@@ -201,24 +209,31 @@ class PermitGuard:
         self._link = ours
         self._is_sent = False
         self._options.pidhistory[self._pid] = self
-        self._watch(ours, self._read)
+        self._watch(ours, self.read)
         self.poll()
 
-    def _read(self) -> None:
-        if self._link is None:
-            return
-        try:
-            data = self._link.recv(16, socket.MSG_DONTWAIT)
-        except BlockingIOError:
-            return
-        except OSError:
-            data = b""
-        if data:
-            self._has_reported = True
-            self._on_change(json.loads(data))
-            return
+    def read(self) -> None:
+        """Apply all that the guard has sent, and replace it if it has exited."""
+        while (link := self._link) is not None:
+            try:
+                data = link.recv(_REPORT_BYTES_MAX, socket.MSG_DONTWAIT)
+            except BlockingIOError:
+                return
+            except OSError:
+                data = b""
+            if not data:
+                self._handle_exit(link)
+                return
 
-        self._close_link(self._link)
+            self._has_reported = True
+            match json.loads(data):
+                case [since_s, arrived_s]:
+                    self._on_renewal(since_s, arrived_s)
+                case has_expired:
+                    self._on_change(has_expired)
+
+    def _handle_exit(self, link: socket.socket) -> None:
+        self._close_link(link)
         self._guard.log(
             "warn",
             f"the permit guard (pid {self._pid}) was killed or did not run in time, so the kernel "

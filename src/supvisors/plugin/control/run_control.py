@@ -165,7 +165,7 @@ class RunControl:
         self.tracker = RunTracker(incarnation, time.time_ns, is_connected, fence_guard.now_s)
         self.files = RunFiles(guard)
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
-        self.suspension = Suspension(guard, self.tracker, socket_directory)
+        self.suspension = Suspension(guard, self.tracker, self.fence_guards, socket_directory)
         self._start_retries = StartRetries(self.tracker)
         self._guard = guard
         self._supervisord: Supervisor  # set by `begin`
@@ -272,14 +272,16 @@ class RunControl:
                     hooks.process.spawn()
 
     def fence(self) -> None:
-        """Stop the `self_fence` programs whose permit from the master has expired.
+        """Stop the `self_fence` programs whose permit has expired.
 
         Also schedule a wake-up of the loop for the next expiry.
         """
         now_s = fence_guard.now_s()
         due_s = self.tracker.permit.fence_due_s
         if self.fence_guards.is_overdue or (due_s is not None and due_s <= now_s):
-            self._read_renewals()  # renewals may have arrived during a long loop iteration
+            # Renewals may have arrived during a long loop iteration.
+            self.suspension.permit_guard.read()
+            self._read_renewals()
         for namespec in self.tracker.permit.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
         self.fence_guards.close_finished(now_s)
@@ -287,6 +289,11 @@ class RunControl:
         if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
             self._wakeups.at(time.time() + due_s - fence_guard.now_s())
         self._fence_due_s = due_s
+
+    def renew(self, since_s: float, arrived_s: float) -> None:
+        """Apply a renewal from the master; see `Permit.renew`."""
+        self.suspension.permit_guard.read()  # these fill the gaps that an election has left
+        self.fence_guards.renew(since_s, arrived_s)
 
     def arm_fence_guard(self, namespec: str) -> FenceGuard | None:
         """Return the guard for a program's next process, or None; raise OSError if it fails."""

@@ -13,6 +13,7 @@ from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.control.fence_guards import FenceGuards
 from supvisors.plugin.control.permit_guard import PermitGuard
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.guard import Guard
@@ -32,11 +33,20 @@ class Suspension:
     """Lists the processes for the guard, and keeps suspended time from counting for them.
 
     Args:
+        fence_guards: those of the programs that are stopped instead, whose permit the guard renews.
         directory: returns the directory of the PID table, or '' if there is none.
     """
 
-    def __init__(self, guard: Guard, tracker: RunTracker, directory: Callable[[], str]) -> None:
-        self.permit_guard = PermitGuard(guard, self._follow_permit)
+    def __init__(
+        self,
+        guard: Guard,
+        tracker: RunTracker,
+        fence_guards: FenceGuards,
+        directory: Callable[[], str],
+    ) -> None:
+        self.permit_guard = PermitGuard(guard, self._follow_permit, fence_guards.renew)
+        self._fence_guards = fence_guards
+        self._fence_paths: list[str] = []
         self._log = guard.log
         self._tracker = tracker
         self._directory = directory
@@ -77,9 +87,14 @@ class Suspension:
     def poll(self) -> None:
         """Pass the changes of this loop iteration on to the guard."""
         if self._tracker.conditions.leaving == "shutdown" and not self._shutdown_s:
-            stops_s = sorted(each.process.config.stopwaitsecs for each in self._guarded())
+            fenced = {*self._guarded(), *filter(self._is_stopped_without_permit, self._pids)}
+            stops_s = sorted(each.process.config.stopwaitsecs for each in fenced)
             others_s = min(sum(stops_s[:-1]), _OTHER_STOPS_MAX_S)
             self._shutdown_s = max(stops_s, default=0) + others_s + _SHUTDOWN_MARGIN_S
+            self._is_changed = True
+
+        if self._fence_paths != self._fence_guards.paths:
+            self._fence_paths = self._fence_guards.paths
             self._is_changed = True
 
         if not self._is_changed:
@@ -93,6 +108,10 @@ class Suspension:
 
     def _guarded(self) -> list[ProcessHooks]:
         return [each for each in self._pids if self._tracker.instruction(each.namespec).suspends]
+
+    def _is_stopped_without_permit(self, hooks: ProcessHooks) -> bool:
+        run = self._tracker.run(hooks.namespec)
+        return run is not None and run.self_fence_s > 0
 
     def _wanted(self) -> dict[str, Any]:
         programs = []
@@ -110,6 +129,7 @@ class Suspension:
             "programs": programs,
             "doomed": sorted(self._doomed),
             "shutdown_s": self._shutdown_s,
+            "fence_guards": self._fence_paths,
             # It changes when the next supervisord adopts the programs of this one.
             "owner_path": os.path.join(self._directory() or os.devnull, OWNER_NAME),
         }

@@ -22,7 +22,7 @@ from enum import IntEnum
 from typing import Any, Final
 
 from supvisors.domain.permits import BACKSTOP_FACTOR, PermitConfig
-from supvisors.supervision.fence_guard import create_timer, now_s, prepare_process
+from supvisors.supervision.fence_guard import create_timer, now_s, prepare_process, send_renewal
 from supvisors.supervision.permits.holder import PermitHolder
 from supvisors.supervision.permits.issuer import PermitIssuer
 from supvisors.supervision.permits.messages import Answer, Request
@@ -37,6 +37,7 @@ _SCAN_PERIOD_S: Final = 1.0
 #: How soon the guard of a dead supervisord notices that its programs are gone or were adopted.
 _ORPHAN_POLL_S: Final = 0.1
 _AGENT_TIMEOUT_S: Final = 0.05
+_RENEWAL_SPACING_S: Final = 0.05
 
 
 class Descriptor(IntEnum):
@@ -95,6 +96,29 @@ class _AgentLink:
         self._received = b""
 
 
+class _Renewals:
+    """Passes the permit on to the programs that `self_fence` stops instead of suspending them."""
+
+    def __init__(self) -> None:
+        self._since_s = 0.0
+        #: The last renewal that the plugin has taken, and the highest age of the permit since.
+        self._delivered_s = 0.0
+        self._age_s = 0.0
+
+    def renew(self, since_s: float, fence_guards: list[str], plugin: socket.socket) -> None:
+        if since_s < self._since_s + _RENEWAL_SPACING_S:
+            return
+        send_renewal(fence_guards, since_s)
+        self._age_s = max(self._age_s, now_s() - self._since_s)
+        self._since_s = since_s
+
+        # The socket of a supervisord that hangs fills up. The next renewal then stands for the
+        # dropped ones, and arrives as late as the latest of them would have.
+        if _send(plugin, [since_s, self._delivered_s + self._age_s]):
+            self._delivered_s = since_s
+            self._age_s = 0.0
+
+
 class _Guard:
     def __init__(self, state_dir: str, agent_uid: int) -> None:
         self._plugin: socket.socket | None = socket.socket(fileno=Descriptor.PLUGIN)
@@ -108,6 +132,7 @@ class _Guard:
         standing = StandingFile(state_dir, agent_uid)
         self._issuer = PermitIssuer(now_s(), standing.load(), standing.store)
         self._holder = PermitHolder()
+        self._renewals = _Renewals()
         self._config = PermitConfig()
         self._endpoints = Endpoints()
 
@@ -122,6 +147,7 @@ class _Guard:
         """Return when supervisord exits, or when a dead one's programs need no guard any more."""
         while not self._is_finished():
             self._enforce_permit()
+            self._renew_fence_guards()
             for request in self._holder.requests(now_s()):
                 self._network.ask(request)
             if now_s() >= self._next_scan_s:
@@ -155,10 +181,15 @@ class _Guard:
         backstop_s = expires_s + (BACKSTOP_FACTOR - 1) * self._config.permit_s
         self._kill_at(backstop_s if needs_backstop else 0)
 
-        if has_expired != self._is_reported_suspended and self._plugin is not None:
-            with suppress(OSError):  # supervisord hangs, and gets the state at a later attempt
-                self._plugin.send(json.dumps(has_expired).encode(), socket.MSG_DONTWAIT)
-                self._is_reported_suspended = has_expired
+        # A supervisord that hangs gets the state at a later attempt.
+        is_news = has_expired != self._is_reported_suspended
+        if is_news and self._plugin is not None and _send(self._plugin, has_expired):
+            self._is_reported_suspended = has_expired
+
+    def _renew_fence_guards(self) -> None:
+        if self._plugin is not None and (paths := self._wanted.get("fence_guards")):
+            since_s = self._holder.renewal_s(now_s(), has_agent=self._agent.connection is not None)
+            self._renewals.renew(since_s, paths, self._plugin)
 
     def _scan(self) -> None:
         began_s = now_s()
@@ -277,6 +308,14 @@ class _Guard:
             self._configure(config, endpoints)
             self._programs.restore(members)
             self._remember(is_changed=True)
+
+
+def _send(plugin: socket.socket, content: object) -> bool:
+    try:
+        plugin.send(json.dumps(content).encode(), socket.MSG_DONTWAIT)
+    except OSError:
+        return False
+    return True
 
 
 def _read(path: str) -> bytes:

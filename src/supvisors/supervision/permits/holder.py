@@ -7,6 +7,7 @@ majority. Only a majority can replace its programs, so no election affects the p
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import Final
 
 from supvisors.domain.permits import PermitConfig
@@ -30,7 +31,9 @@ class PermitHolder:
         self.exempt: set[str] = set()
         self._config = PermitConfig()
         self._needed = 0
+        #: From when the permit counts, with and without the exempt directors.
         self._renewed_s = -math.inf
+        self._acknowledged_s = -math.inf
         self._next_request_s = 0.0
         #: By director: its last acknowledgement, and when it last answered at all or was added.
         self._acknowledgements: dict[str, Answer] = {}
@@ -126,6 +129,17 @@ class PermitHolder:
         """Return when the programs must be suspended, which is infinite if they never must."""
         return self._renewed_s + self._config.permit_s if self.is_armed else math.inf
 
+    def renewal_s(self, now_s: float, *, has_agent: bool) -> float:
+        """Return from when the time of a program with `self_fence = auto` or a number counts.
+
+        Behind a firewall, the master's renewals protect it instead, as long as there is an agent.
+        """
+        if not (self._needed and self._config.renews_stops):
+            return -math.inf
+        if has_agent:
+            return min(now_s, self._acknowledged_s)
+        return min(now_s, self._renewed_s) if self.is_armed else now_s
+
     def _evaluate(self, now_s: float) -> None:
         oldest_s = now_s - self._config.permit_s
         recent = [each for each in self._acknowledgements.values() if each.sent_s > oldest_s]
@@ -143,11 +157,14 @@ class PermitHolder:
         times_s = {name: each.sent_s for name, each in self._acknowledgements.items()}
         for name in self._standing:
             times_s[name] = max(times_s[name], self._shutdown_end_s)
-        times_s |= dict.fromkeys(self.exempt, math.inf)
 
-        latest_s = sorted(times_s.values(), reverse=True)
-        self._renewed_s = latest_s[self._needed - 1] if len(latest_s) >= self._needed else -math.inf
+        self._acknowledged_s = self._oldest_needed_s(times_s)
+        self._renewed_s = self._oldest_needed_s(times_s | dict.fromkeys(self.exempt, math.inf))
         self.is_armed |= self._renewed_s > oldest_s
+
+    def _oldest_needed_s(self, times_s: Mapping[str, float]) -> float:
+        latest_s = sorted(times_s.values(), reverse=True)
+        return latest_s[self._needed - 1] if len(latest_s) >= self._needed else -math.inf
 
     def _follow_shutdowns(self, recent: list[Answer], now_s: float) -> None:
         """Ask for a standing permit if an orderly shutdown would leave too few directors."""

@@ -69,7 +69,9 @@ class PermitIssuer:
         self._latest[host] = secret, request.sent_s
 
         is_acknowledged = config.is_voter and host not in self._refused
-        if is_acknowledged:
+
+        # A host that gives up its standing permit has relied on it until now.
+        if is_acknowledged or (host in self._standing and not request.standing_s):
             self._acknowledged[host] = now_s, request.permit_s
         if request.has_seen_leaving or not is_acknowledged:
             self._undecided.discard(host)

@@ -1,4 +1,4 @@
-"""Ends the self-fenced runs when the permit from `core/orchestration/permits.py` expires."""
+"""Ends the runs with a `self_fence` of `auto` or a number when their permit expires."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from supvisors.supervision.runs.programs import ProgramTable
 
 
 class Permit:
-    """The master's permission to run self-fenced programs, which expires unless it is renewed."""
+    """The permission to run self-fenced programs, which expires unless it is renewed."""
 
     def __init__(
         self, programs: ProgramTable, conditions: StartConditions, monotonic_s: Callable[[], float]
@@ -25,22 +25,22 @@ class Permit:
         self._fenced: list[str] = []
 
     def renew(self, since_s: float, arrived_s: float = math.inf) -> None:
-        """Apply a renewal from the master.
+        """Apply a renewal from the master, or from the directors through the permit guard.
 
         A run whose permit has already expired must still stop. A start that was issued before the
         expiry must fail too, because the master may have replaced that run, so its ID is marked as
         used.
 
         Args:
-            since_s: when the host sent the heartbeat from which the renewal counts.
-            arrived_s: when the agent received the renewal, if that was earlier than now. The permit
+            since_s: when the host sent the message from which the renewal counts.
+            arrived_s: when this host received the renewal, if that was earlier than now. The permit
                 has no gap merely because supervisord was too busy to read its renewals.
         """
         now_s = min(arrived_s, self._monotonic_s())
         self.fence_expired(now_s)
         fenced = (each for each in self._conditions.instructions.programs if each.self_fence_s)
         expired = [each for each in fenced if self.has_expired(each.self_fence_s, now_s)]
-        self.renewed_s = max(self.renewed_s, min(since_s, now_s))
+        self.renewed_s = max(self.renewed_s, min(since_s, self._monotonic_s()))
         for each in expired:
             if not self.has_expired(each.self_fence_s, now_s):
                 report = self._programs.report(each.namespec)

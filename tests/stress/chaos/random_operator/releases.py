@@ -205,8 +205,6 @@ def _change_address(release: Release, rng: random.Random) -> None:
     old = release.group.pop("floating_address", "")
     if new := rng.choice([each for each in (*ADDRESSES, "") if each != old]):
         release.group["floating_address"] = new
-    else:
-        release.group["self_fence"] = "auto"  # the address has implied it
 
 
 def _add_or_remove_group(release: Release, _: random.Random) -> None:

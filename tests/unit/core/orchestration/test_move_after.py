@@ -7,8 +7,12 @@ import re
 import pytest
 
 from supvisors.core.explain.health import group_problems
+from supvisors.core.protocol.records import Assignment, DesiredState, RunRecord
+from supvisors.core.reconciler.model import Cluster, Slot
+from supvisors.core.reconciler.move_after import failing_s
+from supvisors.domain.model import ProcessRule
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import BY_COMMAND, HealthState
+from supvisors.domain.runs import BY_COMMAND, HealthState, Phase
 from tests.support.core.shop import Shop
 from tests.support.messages import assert_mentions
 
@@ -385,3 +389,11 @@ def test_service_that_worked_leaves_a_faulty_host_to_which_it_was_moved() -> Non
     shop.ask_master("move", DB, WEB, address="gamma")
     shop.run_for(15)
     assert shop.where(DB) == shop.where(WEB) == ("beta",)
+
+
+def test_time_without_a_quorum_is_no_failing_time() -> None:
+    """The host had suspended the attempt that was under way."""
+    run = RunRecord("beta", "b1", 2, phase=Phase.STARTING)
+    assignment = Assignment(WEB, "", run, failed_at=1, failing_ms=20_000)
+    slot = Slot(WEB, "", ProcessRule(), DesiredState(WEB), assignment=assignment, changed_s=100.0)
+    assert failing_s(Cluster({}, now_s=700.0, quorum_since_s=695.0), slot) == 25.0

@@ -191,3 +191,21 @@ def test_a_datagram_is_accepted_only_whole_and_with_the_secret(message: Request)
 )
 def test_a_malformed_datagram_is_ignored(body: bytes) -> None:
     assert decode(bytes(32) + body, {"alpha": "secret"}.get) is None
+
+
+def test_a_host_that_gives_up_its_standing_permit_has_relied_on_it_until_then() -> None:
+    disk: dict[str, StandingPermit] = {}
+    leaving = issuer(disk)
+    leaving.shut_down(1.0)
+    leaving.answer(request(1.0, math.inf), 1.0)
+
+    rebooted = issuer(disk, replace(BETA, refused=("alpha",)))
+    rebooted.answer(request(50.0), 50.0)
+    assert rebooted.promise("alpha") == pytest.approx(50.0 + 1.1 * 3.5)
+
+
+def test_no_stopped_program_is_renewed_under_a_master_that_may_not_revoke() -> None:
+    for renews_stops, expected_s in (True, 100.0), (False, -math.inf):
+        host = holder(replace(ALPHA, renews_stops=renews_stops))
+        host.receive(ack("beta", 100.0), 100.1)
+        assert host.renewal_s(100.2, has_agent=False) == expected_s
