@@ -54,13 +54,14 @@ def test_a_host_that_is_cut_off_suspends_its_copy_and_never_continues_it(
 def outputs(monkeypatch: pytest.MonkeyPatch) -> list[Output]:
     """Collect the outputs of all agents."""
     emitted: list[Output] = []
-    emit = Outbox.emit
+    drain = Outbox.drain
 
-    def record(outbox: Outbox, output: Output) -> None:
-        emitted.append(output)
-        emit(outbox, output)
+    def record(outbox: Outbox) -> list[Output]:
+        drained = drain(outbox)
+        emitted.extend(drained)
+        return drained
 
-    monkeypatch.setattr(Outbox, "emit", record)
+    monkeypatch.setattr(Outbox, "drain", record)
     return emitted
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import psutil
 
 from tests.support.live.cluster import EVERY_S, LiveCluster, cluster, pause
-from tests.support.live.harness import LiveHost, alive, command_line, wait_for
+from tests.support.live.harness import LiveHost, alive, wait_for
 from tests.support.ports import free_port
 
 # Two seconds of a suspension would fail the check. SIGHUP does not end the program.
@@ -27,12 +27,8 @@ liveness = http=http://127.0.0.1:{port}/ period=1 timeout=1 failures=2
 """
 
 
-def guard_of(host: LiveHost) -> int:
-    return next((pid for pid in host.children() if "permits" in str(command_line(pid))), 0)
-
-
 def has_new_guard(host: LiveHost, before: int) -> bool:
-    return guard_of(host) not in (0, before)
+    return host.permit_guard not in (0, before)
 
 
 @contextmanager
@@ -55,7 +51,7 @@ class Site:
         hosts.start(*hosts.names)
         hosts.wait_operation()
         self.hosts = hosts
-        self.wait(lambda: all(map(guard_of, hosts.by_name.values())))
+        self.wait(lambda: all(each.permit_guard for each in hosts.by_name.values()))
         self.name = next(n for n in hosts.names if hosts.by_name[n].info("store")["pid"])
         self.home = hosts.by_name[self.name]
         self.standbys = hosts.others(self.name)
@@ -76,7 +72,7 @@ def reload_standbys(site: Site) -> None:
     """Supervisor closes all descriptors at a reload, including those to the guard."""
     for name in site.standbys:
         standby = site.hosts.by_name[name]
-        before = guard_of(standby)
+        before = standby.permit_guard
         standby.ctl("reload")
         site.wait(partial(has_new_guard, standby, before))
         standby.wait_ready()
@@ -87,7 +83,7 @@ def reload_standbys(site: Site) -> None:
 def kill_guard_during_suspension(site: Site) -> None:
     with frozen(site.hosts, *site.standbys):
         site.wait(site.is_suspended)
-        first = wait_for(lambda: guard_of(site.home), site.hosts.logs)
+        first = wait_for(lambda: site.home.permit_guard, site.hosts.logs)
         os.kill(first, signal.SIGKILL)
         site.wait(partial(has_new_guard, site.home, first))
         pause(3)

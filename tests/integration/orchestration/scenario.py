@@ -13,9 +13,9 @@ import os
 import shutil
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
@@ -275,6 +275,21 @@ class Scenario:
         """Restart the agents of these hosts, or of all hosts, so that all are down together."""
         self.stop_agents(*names)
         self.start_agents(*names)
+
+    @contextmanager
+    def without_permit(self, name: str) -> Iterator[None]:
+        """Stop all agents, and freeze the permit guards that acknowledge a host."""
+        guards = [self.hosts.by_name[each].permit_guard for each in self.hosts.others(name)]
+        self.stop_agents()
+        for pid in guards:
+            os.kill(pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for pid in guards:
+                os.kill(pid, signal.SIGCONT)
+        self.start_agents()
+        self.wait_master()
 
     def disconnect(self, name: str) -> None:
         """Drop all packets between one host and the others."""

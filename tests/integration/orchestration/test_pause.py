@@ -21,13 +21,13 @@ UNPAUSED: Final = "batch:writer"
 SELF_FENCE_S: Final = 6
 
 
-def start(scenario: Scenario) -> None:
+def start(scenario: Scenario, options: str = "") -> None:
     """Start two self-fenced applications on gamma."""
     programs = (
         Program(name, "gamma,beta,alpha", autorestart=True, self_fence_s=SELF_FENCE_S)
         for name in (DB, UNPAUSED)
     )
-    scenario.start(*programs, synchro_timeout_s=20)
+    scenario.start(*programs, synchro_timeout_s=20, options=options)
     assert scenario.wait_running(DB) == scenario.wait_running(UNPAUSED) == "gamma"
 
 
@@ -43,21 +43,19 @@ def test_paused_program_needs_no_agent_and_is_fenced_again_after_resume(scenario
     start(scenario)
     scenario.supvisors("beta").pause("shop", "new switch")
     assert run("pause", "shop:*", "-c", scenario.hosts.by_name["beta"].conf).returncode == 0
-    scenario.stop_agents()
-    scenario.wait(lambda: not scenario.running_on(UNPAUSED), f"{UNPAUSED} is fenced")
-    pause(SELF_FENCE_S / 2)  # until their former guard would have killed both
-    assert scenario.running_on(DB) == hosts_of_starts(scenario) == ["gamma"]
+    with scenario.without_permit("gamma"):
+        scenario.wait(lambda: not scenario.running_on(UNPAUSED), f"{UNPAUSED} is fenced")
+        pause(SELF_FENCE_S / 2)  # until their former guard would have killed both
+        assert scenario.running_on(DB) == hosts_of_starts(scenario) == ["gamma"]
 
-    # Autorestart and `supervisorctl restart` work, but only on its own host.
-    scenario.crash(DB)
-    scenario.wait_recorded("started", DB, 2)
-    scenario.supervisor("gamma").stopProcess(DB)
-    scenario.supervisor("gamma").startProcess(DB)
-    with pytest.raises(Fault):
-        scenario.supervisor("beta").startProcess(DB)
+        # Autorestart and `supervisorctl restart` work, but only on its own host.
+        scenario.crash(DB)
+        scenario.wait_recorded("started", DB, 2)
+        scenario.supervisor("gamma").stopProcess(DB)
+        scenario.supervisor("gamma").startProcess(DB)
+        with pytest.raises(Fault):
+            scenario.supervisor("beta").startProcess(DB)
 
-    scenario.start_agents()
-    scenario.wait_master()
     scenario.wait_running(DB)
     assert_mentions(warnings(scenario, "alpha"), user_name(), "UTC", "beta", "new switch")
     assert "is paused" in str(scenario.supvisors("alpha").why(DB))
@@ -65,8 +63,9 @@ def test_paused_program_needs_no_agent_and_is_fenced_again_after_resume(scenario
     assert hosts_of_starts(scenario) == ["gamma"] * 3
     assert "new switch" not in warnings(scenario, "alpha")
 
-    scenario.stop_agents("gamma")
+    scenario.hosts.signal_host("gamma", signal.SIGSTOP)
     scenario.wait(lambda: scenario.running_on(DB) == ["beta"], f"{DB} fails over")
+    scenario.hosts.kill_host("gamma")
     assert scenario.recorded("duplicate", DB) == []
 
 
@@ -163,19 +162,13 @@ def test_stop_fails_if_a_lost_host_could_have_started_the_paused_program_again(
     scenario.hosts.kill_host("gamma")
 
 
-def test_second_drain_warns_and_a_pause_that_comes_too_late_changes_nothing(
+def test_a_pause_that_comes_too_late_changes_nothing(
     scenario: Scenario,
 ) -> None:
     start(scenario)
     gamma = scenario.supvisors("gamma")
-    assert "warnings" not in gamma.plan_drain("alpha")
-    gamma.drain("alpha", True)
-    assert "supvisors pause batch shop" in gamma.plan_drain("beta")["warnings"][0]
-    gamma.pause("batch")
-    assert "supvisors pause shop" in gamma.plan_drain("beta")["warnings"][0]
-
     scenario.stop_agents("alpha", "beta")
-    scenario.wait(lambda: not scenario.running_on(DB), f"{DB} is fenced")
+    scenario.wait(lambda: not scenario.hosts.status("gamma")["master"], "gamma has no master")
     with pytest.raises(Fault, match="master"):
         gamma.pause("shop", "too late")
 
@@ -226,17 +219,26 @@ def test_pause_of_a_removed_application_ends_with_its_hint(scenario: Scenario) -
     assert "'supvisors resume shop'" not in warnings(scenario, "alpha")
 
 
-def test_supervisorctl_shutdown_warns_if_it_takes_the_quorum_away(scenario: Scenario) -> None:
+def shut_down(scenario: Scenario, name: str) -> str:
+    host = scenario.hosts.by_name[name]
+    host.conf.write_text(host.conf.read_text() + PLUGIN)
+    return host.ctl("shutdown")
+
+
+def test_orderly_shutdown_of_both_standbys_needs_no_pause(scenario: Scenario) -> None:
     start(scenario)
-
-    def shut_down(name: str) -> str:
-        host = scenario.hosts.by_name[name]
-        host.conf.write_text(host.conf.read_text() + PLUGIN)
-        return host.ctl("shutdown")
-
-    assert shut_down("alpha") == "Shut down\n"
+    assert shut_down(scenario, "alpha") == "Shut down\n"
     scenario.wait_master("beta", "gamma")
-    assert_mentions(shut_down("beta"), "Shut down", "supvisors pause batch shop")
+    assert shut_down(scenario, "beta") == "Shut down\n"
+    pause(SELF_FENCE_S + 2)
+    assert scenario.running_on(DB) == hosts_of_starts(scenario) == ["gamma"]
+
+
+def test_drain_and_shutdown_of_the_only_director_warn(scenario: Scenario) -> None:
+    start(scenario, "core = alpha")
+    (warning,) = scenario.supvisors("gamma").plan_drain("alpha")["warnings"]
+    assert "supvisors pause batch shop" in warning
+    assert_mentions(shut_down(scenario, "alpha"), "supvisors pause batch shop")
 
 
 def test_program_that_was_adopted_during_a_pause_survives_the_resume(scenario: Scenario) -> None:

@@ -365,6 +365,11 @@ class LiveHost:
         found = pid_table_files.find(users)
         return [Path(path) for path, owner in found if str(self.conf) in owner.conf]
 
+    @property
+    def permit_guard(self) -> int:
+        """The PID of the permit guard, or 0."""
+        return next((pid for pid in self.children() if "permits" in str(command_line(pid))), 0)
+
     def children(self, supervisord_pid: int | None = None) -> list[int]:
         """Return the process ids of supervisord's children."""
         parent = supervisord_pid or self.pid

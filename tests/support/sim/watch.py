@@ -150,13 +150,12 @@ class Watch:
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         """Check the outputs of a loop iteration."""
         observed = self._of(agent)
-        bodies = [output.body for output in outputs if isinstance(output, Publish)]
+        publications = [output for output in outputs if isinstance(output, Publish)]
         self._keep_commits(agent, observed)
         if observed.was in ISOLATED_STATES:
-            self._isolated_changes_nothing(agent, input_, bodies)
-        for output in outputs:
-            if isinstance(output, Publish):
-                self._check_published(agent, observed, output)
+            self._isolated_changes_nothing(agent, input_, [each.body for each in publications])
+        for published in publications:
+            self._check_published(agent, observed, published)
         for output in outputs:
             if isinstance(output, SendHeartbeat):
                 self._check_heartbeat(agent, observed)

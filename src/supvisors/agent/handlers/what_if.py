@@ -24,7 +24,7 @@ from supvisors.core.explain.dry_run import (
     DryRunOutcome,
     PlannedCommand,
     fencing_warning,
-    suspension_warning,
+    suspension_note,
     try_loss,
     try_request,
 )
@@ -135,10 +135,10 @@ def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
     def work() -> DryRunBody:
         note = f"{name} is the master: failover would begin only after a new master is elected"
         notes = [note] if name == context.view.master else []
+        if note := suspension_note(context.view, context.snapshot, name):
+            notes.append(note)
         outcome = try_loss(context.view, context.snapshot, name)
         body = _with_fencing(context, _body(context, outcome, *notes), {name})
-        if warning := suspension_warning(context.view, context.snapshot, name):
-            body["warnings"] = [*body.get("warnings", ()), warning]
         return _with_standbys(context, body, name)
 
     return Computation(work)

@@ -53,6 +53,7 @@ class Acknowledgements:
         #: The last rules, and their `has_fencing`.
         self._rules: tuple[object, bool] = None, False
         self._renews_stops = True
+        self._configured_for = Fencing.NONE
         #: By director, since when its agent has been in contact while its guard was silent.
         self._blocked_since_s: dict[str, float] = {}
 
@@ -103,6 +104,11 @@ class Acknowledgements:
         if secret != self._secrets.get(name, ""):
             self._secrets[name] = secret
             self._has_changed_hosts = True
+
+    def advance(self) -> None:
+        """Start the guard as soon as the cluster needs it, because an agent can stop any time."""
+        if self._configured_for is not self.common_fencing:
+            self._configure()
 
     def tick(self, silent: tuple[str, ...]) -> None:
         """Update the guard, given the directors whose guards do not answer it."""
@@ -157,7 +163,8 @@ class Acknowledgements:
             return
 
         # After `cluster recover`, only an answer can tell the members that they need no permit.
-        if self.common_fencing is not Fencing.PERMITS:
+        self._configured_for = self.common_fencing
+        if self._configured_for is not Fencing.PERMITS:
             self._has_changed_hosts = True
             self._emit(ConfigurePermits(PermitConfig(local.name, self.permit_s)))
             return

@@ -266,8 +266,8 @@ def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) 
     )
 
 
-def suspension_warning(view: ClusterView, snapshot: SnapshotSource, lost: str) -> str:
-    """Return a warning if the remaining hosts would fence programs after a sudden loss, or ''.
+def suspension_note(view: ClusterView, snapshot: SnapshotSource, lost: str) -> str:
+    """Return a note if the remaining hosts would fence programs after a sudden loss, or ''.
 
     An orderly shutdown needs none, because it leaves those hosts a standing permit.
     """

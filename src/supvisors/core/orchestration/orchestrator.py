@@ -769,6 +769,7 @@ class Orchestrator:
 
     def _advance_permits(self, *, is_tick: bool) -> None:
         self._permits.advance(is_tick=is_tick)
+        self.acknowledgements.advance()
         self.slots.fencing = self.acknowledgements.fencing
 
         # The master has learned when the permits of its predecessors end, which changes how long

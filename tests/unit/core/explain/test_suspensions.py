@@ -14,7 +14,7 @@ from supvisors.agent.handlers.queries import cluster_summary, metrics
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.commands.status import show_status
 from supvisors.cli.show.causes import headline
-from supvisors.core.explain.dry_run import fencing_warning, suspension_warning
+from supvisors.core.explain.dry_run import fencing_warning, suspension_note
 from supvisors.core.explain.health import AlarmWatch
 from supvisors.core.protocol.outputs import InstructPlugin, LogEntry, Output, RunLocal
 from supvisors.domain.model import (
@@ -205,12 +205,12 @@ def test_history_does_not_claim_that_a_killed_process_has_continued() -> None:
 def test_only_a_sudden_loss_of_the_majority_is_predicted_to_suspend() -> None:
     cluster = started()
     core = cluster.nodes["alpha"].core
-    assert not suspension_warning(core.view(), core.snapshot, "beta")
+    assert not suspension_note(core.view(), core.snapshot, "beta")
 
     cluster.nodes["gamma"].is_up = False
     cluster.seconds(20)
-    assert_mentions(suspension_warning(core.view(), core.snapshot, "beta"), "shop", "suspended")
-    assert not suspension_warning(core.view(), core.snapshot, "alpha")
+    assert_mentions(suspension_note(core.view(), core.snapshot, "beta"), "shop", "suspended")
+    assert not suspension_note(core.view(), core.snapshot, "alpha")
     assert not fencing_warning(core.view(), core.snapshot, {"beta"})
 
 
