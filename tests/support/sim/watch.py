@@ -151,9 +151,10 @@ class Watch:
         """Check the outputs of a loop iteration."""
         observed = self._of(agent)
         publications = [output for output in outputs if isinstance(output, Publish)]
+        bodies = [each.body for each in publications]
         self._keep_commits(agent, observed)
         if observed.was in ISOLATED_STATES:
-            self._isolated_changes_nothing(agent, input_, [each.body for each in publications])
+            self._isolated_changes_nothing(agent, input_, bodies)
         for published in publications:
             self._check_published(agent, observed, published)
         for output in outputs:
