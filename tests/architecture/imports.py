@@ -105,14 +105,17 @@ ALLOWED = {
         f"{_CORE_BASE} core.view core.cluster core.control_loop core.reconciler core.rulebook "
         "core.deployment.machine core.replication.table"
     ),
-    "core.operators": _core(
-        f"{_CORE_BASE} core.cluster core.control_loop core.explain.texts core.reconciler "
-        "core.explain.pauses core.rulebook"
-    ),
     "core.deployment": _core(
-        f"{_CORE_BASE} core.cluster core.control_loop core.deployment.machine core.operators "
+        f"{_CORE_BASE} core.cluster core.control_loop core.deployment.machine "
         "core.explain.deployments core.reconciler core.replication core.rulebook"
     ),
+    "core.operators": _allow(
+        f"domain {_CORE_BASE} core.cluster core.control_loop core.deployment core.explain "
+        "core.plausibility core.reconciler core.replication core.rulebook core.view",
+        "msgspec",
+        PURE,
+    ),
+    "core.operators.decoding": _allow("core.operators", "msgspec", PURE | {"importlib", "pkgutil"}),
     "core.orchestration": _core(
         f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
         "core.plausibility core.control_loop core.explain core.operators core.deployment"
@@ -134,7 +137,8 @@ ALLOWED = {
         "msgspec",
     ),
     "bus": _allow(
-        "core.plausibility core.protocol keys domain formats storage.table_format daemon",
+        "core.operators.decoding core.plausibility core.protocol keys domain formats "
+        "storage.table_format daemon",
         "msgspec nats zmq",
     ),
     "journal": _allow(

@@ -8,12 +8,13 @@ import pytest
 
 from supvisors.core.cluster.identity import NameHolders
 from supvisors.core.protocol.inputs import MasterRequest, NameMessageReceived
-from supvisors.core.protocol.messages import NameClaim, Request
+from supvisors.core.protocol.messages import NameClaim
 from supvisors.core.protocol.records import Machine
 from supvisors.domain.model import (
     AddressState,
     Topology,
 )
+from tests.support.core.commands import command_for
 from tests.support.sim.clone_world import DIRECTORS, MESH, NATS, STAR, CloneWorld, agent_of, runs_db
 from tests.support.sim.faults import Fault
 from tests.support.sim.generator import TOPOLOGIES, find_world
@@ -191,7 +192,7 @@ def test_directors_move_one_by_one_to_clones_that_are_already_running(topology: 
     for name, clone in clones.items():
         current.pop(name).lose_power()
         cluster.pass_time(15.0)
-        request = MasterRequest(0, Request("replace_address", (name,)), wait=False)
+        request = MasterRequest(0, command_for("replace_address", (name,)), wait=False)
         agent_of(next(iter(current.values()))).handle_input(request)
         current[name] = clone.host
         cluster.pass_time(25.0)

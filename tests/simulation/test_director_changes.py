@@ -9,11 +9,11 @@ import pytest
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.protocol.inputs import Input, MasterRequest, RecoverQuorum
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, LogEntry, Output
 from supvisors.core.protocol.records import DIRECTORS_KEY
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
 from tests.support.checker.history import NEVER
+from tests.support.core.commands import command_for
 from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.host import Agent
 from tests.support.sim.liveness import POLL_INTERVAL_S
@@ -35,7 +35,7 @@ SITE = Workload(
     },
     application_rules={"shop": ApplicationRule(start_sequence=1)},
 )
-#: Request numbers of the tests, above those of `Operators`.
+#: Command numbers of the tests, above those of `Operators`.
 FIRST_REQUEST = 1_000_000
 
 
@@ -64,9 +64,9 @@ class ChangingWorld(TableWorld):
         self.responses.update((response.request, response) for response in responses)
         super().after(agent, input_, [output for output in outputs if output not in responses])
 
-    def begin(self, at: str, action: RequestAction, name: str) -> int:
+    def begin(self, at: str, action: str, name: str) -> int:
         self._request += 1
-        self.agent(at).handle_input(MasterRequest(self._request, Request(action, (name,))))
+        self.agent(at).handle_input(MasterRequest(self._request, command_for(action, (name,))))
         return self._request
 
     def outcome(self, request: int) -> str:
@@ -74,7 +74,7 @@ class ChangingWorld(TableWorld):
         self.wait(lambda: request in self.responses)
         return self.responses[request].text
 
-    def change(self, at: str, action: RequestAction, name: str) -> str:
+    def change(self, at: str, action: str, name: str) -> str:
         self.pass_time(0.05)  # the time that a script needs for its next command
         return self.outcome(self.begin(at, action, name))
 
@@ -113,7 +113,7 @@ def test_five_directors_survive_the_loss_of_two(topology: Topology) -> None:
 @both
 @pytest.mark.parametrize("action", ["promote", "demote"])
 def test_change_that_was_sent_to_a_dead_master_is_made_by_the_next_one(
-    topology: Topology, action: RequestAction
+    topology: Topology, action: str
 ) -> None:
     cluster = ChangingWorld(topology)
     master = cluster.master.host.address
@@ -169,7 +169,7 @@ def test_only_director_hands_over_to_a_member(topology: Topology) -> None:
 )
 @pytest.mark.parametrize("delay_s", [0.0, 0.5])
 def test_second_of_two_concurrent_director_changes_is_rejected(
-    first: tuple[RequestAction, str], second: tuple[RequestAction, str], delay_s: float
+    first: tuple[str, str], second: tuple[str, str], delay_s: float
 ) -> None:
     cluster = ChangingWorld(Topology.STAR)
     requests = [cluster.begin("alpha", *first)]
@@ -202,7 +202,7 @@ def _is_stored_anywhere(cluster: ChangingWorld) -> bool:
     "moment", [_is_stored_anywhere, lambda cluster: cluster.director_changes.records != []]
 )
 def test_promotion_or_demotion_completes_after_the_master_is_lost(
-    topology: Topology, action: RequestAction, moment: Callable[[ChangingWorld], bool]
+    topology: Topology, action: str, moment: Callable[[ChangingWorld], bool]
 ) -> None:
     cluster = ChangingWorld(topology)
     master = cluster.master.host.address

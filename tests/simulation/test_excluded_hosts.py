@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.protocol.inputs import MasterRequest, SetFence
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import HostRecord
+from tests.support.core.commands import command_for
 from tests.support.sim.clone_world import DIRECTORS, NATS, CloneWorld, agent_of, runs_db
 
 pytestmark = pytest.mark.slow
@@ -49,7 +49,7 @@ def test_a_new_master_removes_no_host_before_it_has_loaded_the_table() -> None:
     assert not master.core.table.is_writable
     for number in (1, 2):
         master.handle_input(
-            MasterRequest(number, Request("remove_address", ("delta",)), wait=False)
+            MasterRequest(number, command_for("remove_address", ("delta",)), wait=False)
         )
         cluster.pass_time(1.0)
 

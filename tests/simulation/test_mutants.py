@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+import msgspec
 import pytest
 
 from supvisors.core import Core
@@ -217,7 +218,7 @@ STRICT_MUTANTS: Final[dict[str, Mutant]] = {
         SCENARIOS["start-all-survives-the-loss-of-the-master"],
     ),
     "rolls-everything-at-once": (
-        mutants.with_requests(lambda request: replace(request, at_a_time=99)),
+        mutants.with_requests(lambda command: msgspec.structs.replace(command, at_a_time=99)),
         "order/rolling",
         Scenario(
             rules={f"shop:web_{number}": rule("gamma") for number in range(4)},

@@ -14,10 +14,10 @@ from supvisors import __version__
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.bus.validation import InvalidValueError, check_backup
 from supvisors.core.operators.backups import Backups, RestorePlan
-from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.protocol.messages import Backup
 from supvisors.core.protocol.records import without_defaults
+from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.replication.table import TABLE_INCOMPLETE
 
 FORMAT: Final = "supvisors-backup"

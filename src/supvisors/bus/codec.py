@@ -26,6 +26,7 @@ from supvisors.bus.validation import (
     check_replay,
     check_snapshot,
 )
+from supvisors.core.operators.decoding import decode_command
 from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -366,7 +367,7 @@ class Codec:
     def __init__(self, version: int = VERSION) -> None:
         self.version = version
         self._encode = msgspec.json.Encoder().encode
-        self._decode = msgspec.json.Decoder(_Incoming).decode
+        self._decode = msgspec.json.Decoder(_Incoming, dec_hook=decode_command).decode
         self._head = msgspec.json.Decoder(_Head).decode
 
     def encode(self, envelope: Envelope) -> bytes:

@@ -7,6 +7,7 @@ from typing import Final
 
 from supvisors.bus.codec import REQUEST_BYTES_MAX, TablePart
 from supvisors.bus.validation import InvalidValueError, check_table_message
+from supvisors.core.operators.decoding import decode_command
 from supvisors.core.protocol.inputs import BusInput, TableMessageReceived
 from supvisors.core.protocol.messages import TableFetch, TableMessage
 from supvisors.storage.table_format import TableFormatError, decode_message, encode_message
@@ -57,7 +58,7 @@ class TableChannel:
                 data = self._join(peer, part)
                 if data is None:
                     return []
-                message = decode_message(data)
+                message = decode_message(data, decode_command)
             else:
                 message = _decode_fetch(part)
             check_table_message(message, wall_ns)
@@ -89,7 +90,7 @@ class _NotDirectorError(Exception):
 
 def _decode_fetch(part: TablePart) -> TableFetch:
     try:
-        message = decode_message(part.data, FETCH_BYTES_MAX)
+        message = decode_message(part.data, decode_command, FETCH_BYTES_MAX)
     except TableFormatError:
         raise _NotDirectorError from None
     if not isinstance(message, TableFetch):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Final, get_args
+from typing import Final
 
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.inputs import (
@@ -29,9 +29,6 @@ from supvisors.core.protocol.limits import (
     PUBLISHED_MAX,
 )
 from supvisors.core.protocol.messages import (
-    ActionWithNames,
-    ActionWithOneName,
-    ActionWithoutName,
     Backup,
     Batch,
     Call,
@@ -62,11 +59,9 @@ from supvisors.core.protocol.records import (
 from supvisors.domain.model import (
     DIRECTORS_MAX,
     PID_STATES,
-    ConciliationStrategy,
     ExitFacts,
     ProcessInfo,
     ProcessState,
-    StartingStrategy,
 )
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
@@ -92,11 +87,6 @@ _MAC_ADDRESS: Final = re.compile(r"[0-9a-f:.]{0,64}")
 #: The highest `internal_port`, because the liveness probe listens four ports above it.
 PORT_MAX: Final = 65_531
 #: The actions that allow no name, one name, and several names.
-_ACTIONS_BY_NAME_COUNT: Final = (
-    get_args(ActionWithoutName),
-    get_args(ActionWithOneName) + get_args(ActionWithNames),
-    get_args(ActionWithNames),
-)
 
 
 class InvalidValueError(Exception):
@@ -187,7 +177,6 @@ def check_call(call: Call) -> None:
         raise InvalidValueError("a step of an update must come from the master")
     if call.request is not None:
         _check_request(call.request)
-        _check_documents(call.request)
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
@@ -212,46 +201,16 @@ def _check_run_command(call: Call) -> None:
 
 
 def _check_request(request: Request) -> None:
-    """Validate an operator's request."""
-    if request.action not in _ACTIONS_BY_NAME_COUNT[min(len(request.names), 2)]:
-        raise InvalidValueError(
-            f"wrong number of names ({len(request.names)}) for {request.action}"
-        )
-    known = ConciliationStrategy if request.action == "conciliate" else StartingStrategy
-    if request.strategy not in {each.value for each in known} | {""}:
-        raise InvalidValueError(f"unknown strategy for {request.action}")
-    if request.action == "move" and not request.address:
-        raise InvalidValueError(f"{request.action} without a host")
-    if request.keeps_arguments and request.argument:
-        raise InvalidValueError("extra arguments that must stay on the sender's host")
-    if request.action == "promote":
-        check_names("the public key of a promoted host", request.argument or "none")
-    if request.action == "conciliate" and not request.strategy:
-        raise InvalidValueError("conciliate without a strategy")
-    if (request.action == "add_address") != (request.entry is not None):
-        raise InvalidValueError(
-            "an 'add_address' request must carry a host list entry, and other requests must not"
-        )
-    if request.entry is not None:
-        _check_entry(request.entry)
-        if request.entry.name != request.names[0] or request.entry.removed:
-            raise InvalidValueError("the host list entry does not match the host to add")
-
-
-def _check_documents(request: Request) -> None:
-    is_deployment = request.action in ("begin_deployment", "adopt_deployment")
-    if is_deployment != (request.deployment is not None) or (request.steps and not is_deployment):
-        raise InvalidValueError("only a request to begin or adopt a deployment carries one")
-    if request.marks and request.action != "adopt_deployment":
-        raise InvalidValueError("only an 'adopt_deployment' request carries marks")
-    if not is_deployment and (request.action == "apply_rules") != (request.rules is not None):
-        raise InvalidValueError("an 'apply_rules' request must carry rules, and others must not")
-    if request.rules is not None:
-        _check_table_record(request.rules)
-    if (request.action == "restore") != (request.backup is not None):
-        raise InvalidValueError("a 'restore' request must carry a backup, and others must not")
-    if request.backup is not None:
-        check_backup(request.backup)
+    if why := request.why_invalid():
+        raise InvalidValueError(why)
+    for document in request.documents:
+        match document:
+            case RosterEntry():
+                _check_entry(document)
+            case Backup():
+                check_backup(document)
+            case _:
+                _check_table_record(document)
 
 
 def check_backup(backup: Backup) -> None:

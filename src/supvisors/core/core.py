@@ -26,6 +26,7 @@ from supvisors.core.ingest.peer_streams import PeerStreams
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.iteration import Iteration
 from supvisors.core.operators.backups import Backups
+from supvisors.core.operators.command import DesiredCommand
 from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.orchestration.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
@@ -77,7 +78,6 @@ from supvisors.core.protocol.messages import (
     HostLost,
     HostSets,
     LargeCall,
-    Request,
 )
 from supvisors.core.protocol.outputs import (
     FetchHistory,
@@ -591,16 +591,15 @@ class Core:
             namespec, self._addresses.local.name
         )
 
-    def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
+    def snapshot(self, command: DesiredCommand | None = None) -> tuple[Cluster, list[Application]]:
         """Return the cluster and the applications that the master would pass to `reconcile()`.
 
-        If `request` is given, the result includes the changes that the request would make.
+        If `command` is given, the result includes the changes that it would make.
 
         Raises:
-            RequestRejectedError: the master would reject the request.
+            RequestRejectedError: the master would reject the command.
         """
-        records = self._orchestrator.translate(request) if request is not None else []
-        return self._orchestrator.snapshot(records)
+        return self._orchestrator.snapshot(command)
 
     # --- startup, shutdown and timers ------------------------------------------------------
 

@@ -1,4 +1,4 @@
-"""Error messages that both the command handlers and the master use to reject a request."""
+"""The errors with which the master rejects a command, and the messages that the handlers share."""
 
 from __future__ import annotations
 
@@ -13,6 +13,31 @@ NO_CONFLICT: Final = (
 USER_STRATEGY: Final = (
     "a strategy is needed, and the USER strategy does not resolve conflicts. Hint: choose one of "
 ) + ", ".join(each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER)
+
+
+class RequestRejectedError(Exception):
+    """An operator's request was rejected, and nothing was changed.
+
+    Attributes:
+        fault: the name of one of Supervisor's `Faults`.
+    """
+
+    def __init__(self, fault: str, text: str) -> None:
+        super().__init__(text)
+        self.fault = fault
+
+
+class MasterNotReadyError(RequestRejectedError):
+    """A request was rejected because the master is still taking over, so it can be repeated."""
+
+    def __init__(self, why: str = "the master is taking over") -> None:
+        super().__init__("FAILED", f"{why}. Hint: try again")
+
+
+def reject_if(why_not: str) -> None:
+    """Raise `RequestRejectedError` with a message, unless that is empty."""
+    if why_not:
+        raise RequestRejectedError("FAILED", why_not)
 
 
 def surplus(named: str, program: str, count: int) -> str:

@@ -172,7 +172,7 @@ class SelfReport:
             removed=self._coordinator.enrolment.notified if leads else (),
             permit_s=self._orchestrator.permit_s,
             has_guard=self._orchestrator.acknowledgements.has_guard,
-            ending=self._orchestrator.ending if leads else None,
+            ending=self._orchestrator.mastership.ending if leads else None,
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,
             roster=self._roster.mark,

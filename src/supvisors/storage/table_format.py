@@ -8,6 +8,7 @@ from __future__ import annotations
 import ipaddress
 import zlib
 from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final, TypeVar, get_args
 
@@ -67,6 +68,9 @@ class _Saved(msgspec.Struct):
     is_lost: bool
 
 
+_Hook = Callable[[type, object], object]
+
+
 class _Message(msgspec.Struct, omit_defaults=True):
     probe: TableProbe | None = None
     state: TableState | None = None
@@ -114,9 +118,11 @@ def encode_message(message: TableMessage) -> bytes:
             return _pack(_Message(update=(epoch, _form_of(batch))))
 
 
-def decode_message(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> TableMessage:
+def decode_message(
+    data: bytes, decode_request: _Hook, json_bytes_max: int = JSON_BYTES_MAX
+) -> TableMessage:
     """Decode a message between hosts about the assignment table, or raise `TableFormatError`."""
-    form = _parsed(_decompressed(data, json_bytes_max), _Message)
+    form = _parsed(_decompressed(data, json_bytes_max), _Message, decode_request)
     if form.update is not None:
         return TableUpdate(form.update[0], _batch_of(form.update[1]))
     message = form.probe or form.state or form.fetch or form.call
@@ -176,9 +182,9 @@ def _decompressed(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> bytes:
     return text
 
 
-def _parsed(text: bytes, kind: type[Form]) -> Form:
+def _parsed(text: bytes, kind: type[Form], hook: _Hook | None = None) -> Form:
     try:
-        return msgspec.json.decode(text, type=kind)
+        return msgspec.json.decode(text, type=kind, dec_hook=hook)
     except (msgspec.MsgspecError, UnicodeError, RecursionError):
         raise TableFormatError("the data has an unknown format") from None
 

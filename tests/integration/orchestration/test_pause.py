@@ -21,13 +21,13 @@ UNPAUSED: Final = "batch:writer"
 SELF_FENCE_S: Final = 6
 
 
-def start(scenario: Scenario, options: str = "") -> None:
+def start(scenario: Scenario) -> None:
     """Start two self-fenced applications on gamma."""
     programs = (
         Program(name, "gamma,beta,alpha", autorestart=True, self_fence_s=SELF_FENCE_S)
         for name in (DB, UNPAUSED)
     )
-    scenario.start(*programs, synchro_timeout_s=20, options=options)
+    scenario.start(*programs, synchro_timeout_s=20)
     assert scenario.wait_running(DB) == scenario.wait_running(UNPAUSED) == "gamma"
 
 
@@ -235,10 +235,11 @@ def test_orderly_shutdown_of_both_standbys_needs_no_pause(scenario: Scenario) ->
 
 
 def test_drain_and_shutdown_of_the_only_director_warn(scenario: Scenario) -> None:
-    start(scenario, "core = alpha")
+    scenario.start(Program(DB, "gamma", self_fence_s=SELF_FENCE_S), options="core = alpha")
+    scenario.wait_running(DB)
     (warning,) = scenario.supvisors("gamma").plan_drain("alpha")["warnings"]
-    assert "supvisors pause batch shop" in warning
-    assert_mentions(shut_down(scenario, "alpha"), "supvisors pause batch shop")
+    assert "supvisors pause shop" in warning
+    assert_mentions(shut_down(scenario, "alpha"), "supvisors pause shop")
 
 
 def test_program_that_was_adopted_during_a_pause_survives_the_resume(scenario: Scenario) -> None:

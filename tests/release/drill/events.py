@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -286,7 +287,7 @@ def restart_on_each_host(cluster: DrillCluster, _: Host) -> None:
 
 
 def staged_shutdown(cluster: DrillCluster, first: Host) -> None:
-    """Shut down all hosts in turn. The first two must then run the service without the last."""
+    """Shut down all hosts in turn. The first two cannot know that the last one is off too."""
     _shut_down(first)
     cluster.wait_for_service()
     second = cluster.service_host()
@@ -295,8 +296,19 @@ def staged_shutdown(cluster: DrillCluster, first: Host) -> None:
     (last,) = (host for host in cluster.hosts.values() if host.is_on)
     _shut_down(last)
     _boot(first, second)
+    first.wait_for(f"supvisors status | grep -e '--confirm-off {last.name}'")
+    first.wait_for(f"supvisors resume --confirm-off {last.name}")
     cluster.wait_for_service()
     _boot(last)
+
+
+def shutdown_of_all(cluster: DrillCluster, host: Host) -> None:
+    """Shut down all hosts at once, as a UPS does. The standbys must then run the service."""
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(_shut_down, cluster.hosts.values()))
+    _boot(*(each for each in cluster.hosts.values() if each is not host))
+    cluster.wait_for_service()
+    _boot(host)
 
 
 @contextmanager
@@ -414,6 +426,7 @@ DEFAULT_EVENTS = {
     "paused-package-upgrade": _maintenance(package_upgrade),
     "power-cut-after-resume": Event(power_cut, pause_and_resume),
     "staged-shutdown": Event(staged_shutdown),
+    "shutdown-of-all": Event(shutdown_of_all),
 }
 
 #: The further event takes six minutes, and runs only if it is named.

@@ -51,7 +51,6 @@ from supvisors.core.protocol.messages import (
     Call,
     Fence,
     Heartbeat,
-    Request,
     RpcAction,
     TableProbe,
     TableState,
@@ -73,6 +72,7 @@ from supvisors.domain.runs import (
 from supvisors.keys import KeyStore
 from tests.stress.chaos.workload import APPLICATIONS, PROGRAMS, STOPPED_PROGRAM
 from tests.support.bus.anything import EXTREMES, Anything
+from tests.support.core.commands import command_for
 from tests.support.live.netns import INTERNAL_PORT
 
 HEARTBEAT_S: Final = 0.5
@@ -251,7 +251,7 @@ class Hostile:
         )
         action = self._random.choice(actions)
         name = self._random.choice((STOPPED_PROGRAM, *PROGRAMS))
-        request = Request("shutdown") if action == "request" else None
+        request = command_for("shutdown") if action == "request" else None
         argument = ARGUMENT if action == "start" else ""
         identity = f"{self._own.name}-{self._number}"
         leader = self._random.choice((vote, ticked.heartbeat.vote, None))

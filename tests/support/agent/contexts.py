@@ -64,7 +64,7 @@ def context_for(
         view.addresses,
         lambda name: [each for each in view.infos if each.info.namespec == name],
         lambda _name: why,
-        lambda _request: (Cluster({}), ()),
+        lambda _command=None: (Cluster({}), ()),
         rules,
         lambda _t: (),
         strategies,

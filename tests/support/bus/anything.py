@@ -10,7 +10,12 @@ from functools import cache
 from types import NoneType, UnionType
 from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
+import msgspec
+
+from supvisors.core.operators.command import Command
+from supvisors.core.operators.decoding import COMMANDS
 from supvisors.core.protocol.limits import NUMBER_MAX
+from supvisors.core.protocol.messages import Request
 
 #: Boundary values that a hostile peer might try.
 EXTREMES: Final = (0, 1, 2**31, 2**53 - 1, 2**53, NUMBER_MAX - 1, NUMBER_MAX)
@@ -63,9 +68,18 @@ class Anything:
             return chance.choice(self.numbers if chance.random() < 0.8 else EXTREMES)
         if kind is str:
             return chance.choice(self._words) if chance.random() < 0.95 else ""
+        if kind is Request:
+            return self._command(chance.choice(list(COMMANDS.values())))
         if issubclass(kind, Enum):
             return chance.choice(list(kind))
         return self._made(kind)
+
+    def _command(self, kind: type[Command]) -> Any:
+        hints = type_hints(kind)
+        wanted = (
+            f for f in msgspec.structs.fields(kind) if f.required or self._chance.random() < 0.6
+        )
+        return self._fix_up(kind(**{each.name: self.of(hints[each.name]) for each in wanted}))
 
     def _made(self, kind: Any) -> Any:
         """Return a message, or a part of one, with some of its defaults."""

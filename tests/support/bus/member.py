@@ -28,6 +28,7 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.session import BusSession
+from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import (
     BusInput,
     GroupAdded,
@@ -50,7 +51,13 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.outputs import SendCall as Ask_
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
-from supvisors.domain.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    ProcessEvent,
+    ProcessInfo,
+    ProcessRule,
+    ProcessState,
+)
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
 from tests.support.bus.anything import Anything
@@ -162,13 +169,8 @@ class Member:
             return replace(part, request=None, namespec=f"{group}:{name}", command=cause)
         if isinstance(part, DesiredState):
             return replace(part, name=self._chance.choice((group, f"{group}:{name}", part.name)))
-        if isinstance(part, Request):
-            names: tuple[str, ...] = (NAME,) if part.action == "drain" else (f"{group}:{name}",)
-            names = (group,) if part.action.endswith("application") else names
-            is_plain = part.action in ("conciliate", "restart", "shutdown", "apply_rules")
-            strategy = "SENICIDE" if part.action == "conciliate" else ""
-            part = replace(part, strategy=strategy, by=f"{NAME}#1")
-            return replace(part, names=() if is_plain else names)
+        if isinstance(part, Command):
+            return _with_known_names(part, group, name)
         return part
 
     def _plausible(self, envelope: Any) -> Any:
@@ -271,3 +273,15 @@ class Member:
                 self._codec.decode(self._codec.encode(CallResultEnvelope(output.answer)))
             elif isinstance(output, AppendRecord):
                 self._codec.decode(self._session.record(output.record) or b"")
+
+
+def _with_known_names(command: Command, group: str, name: str) -> Command:
+    action = str(command.__struct_config__.tag)
+    names = (NAME,) if action == "drain" else (f"{group}:{name}",)
+    known: dict[str, Any] = {
+        "names": (group,) if action.endswith("application") else names,
+        "strategy": ConciliationStrategy.SENICIDE if action == "conciliate" else "",
+        "by": f"{NAME}#1",
+    }
+    fields = {key: value for key, value in known.items() if key in command.__struct_fields__}
+    return msgspec.structs.replace(command, **fields)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final, Literal, TypeVar, get_args
+from typing import Any, Final, Literal, TypeVar, get_args, get_type_hints
 
 from hypothesis import strategies as st
 
@@ -24,6 +24,8 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.validation import CODE_MAX
+from supvisors.core.operators.command import Command
+from supvisors.core.operators.decoding import COMMANDS
 from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -52,15 +54,21 @@ from supvisors.core.protocol.messages import (
     NameDecision,
     NameResponse,
     PublishedEvent,
-    Request,
-    RequestAction,
     RosterEntry,
     RpcAction,
     Vote,
 )
-from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Machine, RulesRecord
+from supvisors.core.protocol.records import (
+    Cause,
+    CauseKind,
+    Deployment,
+    DesiredState,
+    Machine,
+    RulesRecord,
+)
 from supvisors.domain.model import (
     PID_STATES,
+    ConciliationStrategy,
     ExitFacts,
     ProcessEvent,
     ProcessInfo,
@@ -205,40 +213,35 @@ _desired = st.builds(
 _locations = st.builds(Location, _words, _words, _counts)
 
 
-def _request(action: RequestAction) -> st.SearchStrategy[Request]:
-    """Generate requests for an action, with as many names as the action accepts."""
+def _request(action: str) -> st.SearchStrategy[Command]:
+    """Generate valid commands with an action."""
+    kind = COMMANDS[action]
+    is_one = "names" in kind.__struct_fields__ and get_args(get_type_hints(kind)["names"]) == (str,)
+    values: dict[str, st.SearchStrategy[Any]] = {
+        "names": st.lists(_words, min_size=1, max_size=1 if is_one else 3).map(tuple),
+        "strategy": st.sampled_from(
+            ConciliationStrategy if action == "conciliate" else ["", "CONFIG", "LESS_LOADED"]
+        ),
+        "extra_args": _texts,
+        "at_a_time": _counts,
+        "by": _texts,
+        "address": _words,
+        "operator": _texts,
+        "backup": st.just(Backup(1, 2)),
+        "rules": st.just(RulesRecord(data="x", digest="1d")),
+        "deployment": st.just(Deployment(1, 1)),
+    }
     if action == "add_address":
-        return st.just(Request(action, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
-    if action == "restore":
-        return st.just(Request(action, backup=Backup(1, 2)))
-    if action == "apply_rules":
-        return st.just(Request(action, rules=RulesRecord(data="x", digest="1d")))
-    is_one = action.endswith("application") or action in ("drain", "undrain", "remove_address")
-    if action in ("promote", "demote", "replace_address", "accept"):
-        return st.just(Request(action, ("beta",)))
-    needs_host = action in ("move", "keep")
-    is_many = (
-        needs_host or "process" in action or action in ("rolling_restart", "enable", "disable")
-    )
-    most = 1 if is_one else 3 if is_many else 0
-    names = st.lists(_words, min_size=min(1, most), max_size=most).map(tuple)
-    is_conciliation = action == "conciliate"
-    strategies = ["USER", "STOP"] if is_conciliation else ["", "CONFIG", "LESS_LOADED"]
+        values |= {
+            "names": st.just(("beta",)),
+            "entry": st.just(RosterEntry("beta", 1, "beta", 65001)),
+        }
     return st.builds(
-        Request,
-        st.just(action),
-        names,
-        st.sampled_from(strategies),
-        _texts,
-        _counts,
-        _texts,
-        address=_words if needs_host else _texts,
-        operator=_texts,
+        kind, **{key: each for key, each in values.items() if key in kind.__struct_fields__}
     )
 
 
-_request_actions: Final[st.SearchStrategy[RequestAction]] = st.sampled_from(get_args(RequestAction))
-_requests = _request_actions.flatmap(_request)
+_requests = st.sampled_from(sorted(COMMANDS)).flatmap(_request)
 
 
 def _call(action: RpcAction) -> st.SearchStrategy[Call]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from supvisors.core.protocol.inputs import LocalResult, MasterRequest
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, InstructPlugin, Output, RunLocal
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
+from tests.support.core.commands import command_for
 from tests.support.core.linked import LinkedCluster
 
 
@@ -43,9 +43,9 @@ class ExecutingCluster(LinkedCluster):
             )
             self.handle_input(host, change)
 
-    def request(self, host: str, action: RequestAction, *names: str) -> None:
+    def request(self, host: str, action: str, *names: str) -> None:
         """Let an operator issue a command and wait for its result."""
-        self.handle_input(host, MasterRequest(1, Request(action, names)))
+        self.handle_input(host, MasterRequest(1, command_for(action, names)))
 
     def responses(self, host: str) -> list[CompleteRequest]:
         return [each for each in self.nodes[host].outputs if isinstance(each, CompleteRequest)]

@@ -11,11 +11,11 @@ from supvisors.agent.handlers.health import health_fields
 from supvisors.agent.handlers.queries import cluster_summary
 from supvisors.core import Core
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request
 from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
 from tests.support.agent.contexts import context_for
+from tests.support.core.commands import command_for
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.readiness import checked
 
@@ -86,7 +86,7 @@ def check(outcome: CheckOutcome) -> Step:
 
 
 def stop_copy(host: str) -> Step:
-    request = MasterRequest(1, Request("stop_process", (WEB,), address=host))
+    request = MasterRequest(1, command_for("stop_process", (WEB,), address=host))
     return lambda cluster: cluster.handle_input("alpha", request)
 
 

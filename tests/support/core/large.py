@@ -31,7 +31,6 @@ from supvisors.core.protocol.messages import (
     Heartbeat,
     HostLost,
     PeerSets,
-    Request,
     TableState,
     Vote,
 )
@@ -45,6 +44,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.runs import RunCommand
+from tests.support.core.commands import command_for
 from tests.support.core.stage import acknowledgements
 from tests.support.core.taps import Tap
 
@@ -203,7 +203,7 @@ class CoreWithManyPeers:
 
         The measured step is one command with its response and its process state changes.
         """
-        request = Request("restart_application", ("app0",))
+        request = command_for("restart_application", ("app0",))
         self._handle(MasterRequest(1, request, wait=False))
         return self._execute_all()
 

@@ -10,6 +10,7 @@ import msgspec
 
 from supvisors.bus.validation import check_snapshot
 from supvisors.core import ClusterView, Core, CoreOptions, Policy
+from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import (
     CallReceived,
     CallResultReceived,
@@ -23,7 +24,7 @@ from supvisors.core.protocol.inputs import (
     TableMessageReceived,
     Wake,
 )
-from supvisors.core.protocol.messages import Digests, Request, RosterEntry
+from supvisors.core.protocol.messages import Digests, RosterEntry
 from supvisors.core.protocol.outputs import (
     AppendRecord,
     CompleteRequest,
@@ -43,6 +44,7 @@ from supvisors.domain.model import (
     ProcessState,
     Topology,
 )
+from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.taps import Tap
 
@@ -170,7 +172,7 @@ class LinkedCluster:
 
     # --- operator commands -----------------------------------------------------------------
 
-    def ask(self, at: str, wanted: Request) -> str:
+    def ask(self, at: str, wanted: Command) -> str:
         """Send a request at host `at`; return the error message, or '' on success."""
         outputs = self.nodes[at].outputs
         count = len(outputs)
@@ -182,7 +184,7 @@ class LinkedCluster:
     def add(self, at: str, name: str, **fields: object) -> str:
         """Add a host; return the error message, or '' on success."""
         added = replace(entry(name), **fields)  # type: ignore[arg-type]
-        return self.ask(at, Request("add_address", (name,), entry=added))
+        return self.ask(at, command_for("add_address", (name,), entry=added))
 
     def join(self, at: str, name: str) -> None:
         """Add a host and start it with the roster of `at`."""
@@ -192,7 +194,7 @@ class LinkedCluster:
 
     def remove(self, at: str, name: str) -> str:
         """Remove a host; return the error message, or '' on success."""
-        return self.ask(at, Request("remove_address", (name,)))
+        return self.ask(at, command_for("remove_address", (name,)))
 
     # --- queries ---------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ from supvisors.core.protocol.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.protocol.messages import CallResult, Heartbeat, Request, RequestAction, Vote
+from supvisors.core.protocol.messages import CallResult, Heartbeat, Vote
 from supvisors.core.protocol.outputs import (
     CompleteRequest,
     InstructPlugin,
@@ -44,6 +44,7 @@ from supvisors.domain.runs import (
     ProcessCause,
     RunCommand,
 )
+from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.stage import LOCAL, Peer, Stage
 from tests.support.core.taps import Tap
@@ -341,11 +342,11 @@ class ManagedCluster(Stage):
 
     def ask_master(
         self,
-        action: RequestAction,
+        action: str,
         *names: str,
         strategy: str = "",
         wait: bool = True,
-        k: int = 1,
+        k: int = 0,
         argument: str = "",
         address: str = "",
         count: int = 0,
@@ -353,8 +354,16 @@ class ManagedCluster(Stage):
     ) -> int:
         """Send an operator's request to the master and return its ID."""
         self._request += 1
-        wanted = Request(action, names, strategy, argument, k, address=address, count=count)
-        wanted = replace(wanted, is_from_supervisorctl=is_from_supervisorctl)
+        wanted = command_for(
+            action,
+            names,
+            strategy=strategy,
+            argument=argument,
+            at_a_time=k,
+            address=address,
+            count=count,
+            is_from_supervisorctl=is_from_supervisorctl,
+        )
         self.handle_input(MasterRequest(self._request, wanted, wait))
         return self._request
 
@@ -363,12 +372,12 @@ class ManagedCluster(Stage):
         digest = str(len(self.books))
         self.books[digest] = rules
         self.handle_input(
-            MasterRequest(0, Request("apply_rules", rules=RulesRecord(digest=digest)))
+            MasterRequest(0, command_for("apply_rules", rules=RulesRecord(digest=digest)))
         )
 
     def set_intent(self, wanted: IntentState, *names: str) -> None:
         """Stop, disable or enable processes, or drain or undrain a host."""
-        actions: dict[IntentState, RequestAction] = {
+        actions: dict[IntentState, str] = {
             "auto": "undrain" if names[0] in self.taps else "enable",
             "stopped": "stop_process",
             "disabled": "disable",

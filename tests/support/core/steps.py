@@ -5,18 +5,19 @@ from __future__ import annotations
 from typing import Any
 
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Backup, Request, RequestAction
+from supvisors.core.protocol.messages import Backup
 from supvisors.domain.model import (
     ExitFacts,
 )
 from supvisors.domain.model import ProcessState as S
+from tests.support.core.commands import command_for
 from tests.support.core.managed import ManagedCluster
 
 
 def restore(cluster: ManagedCluster, **content: Any) -> list[str]:
     """Restore a backup, and return the starts and stops that follow."""
     cluster.handle_input(
-        MasterRequest(99, Request("restore", backup=Backup(1, 2, **content)), wait=False)
+        MasterRequest(99, command_for("restore", backup=Backup(1, 2, **content)), wait=False)
     )
     return cluster.run_for(3)
 
@@ -28,9 +29,7 @@ def failure_of(cluster: ManagedCluster, request: int) -> str:
     return response.text
 
 
-def succeed(
-    cluster: ManagedCluster, action: RequestAction, *names: str, count: int = 0
-) -> list[str]:
+def succeed(cluster: ManagedCluster, action: str, *names: str, count: int = 0) -> list[str]:
     request = cluster.ask_master(action, *names, count=count)
     done = cluster.run_for(1)
     response = cluster.response(request)

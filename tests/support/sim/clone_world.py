@@ -7,7 +7,6 @@ from typing import Final
 
 from supvisors.core import PeerLimits
 from supvisors.core.protocol.inputs import Input, MasterRequest
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, Output
 from supvisors.domain.model import (
     AddressState,
@@ -17,6 +16,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     Topology,
 )
+from tests.support.core.commands import command_for
 from tests.support.sim.clones import Clone
 from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.host import Agent, Host
@@ -77,10 +77,10 @@ class CloneWorld(ScriptedWorld, StarWorld):
         return self.command(at, "replace_address", self.original.address)
 
     def command(
-        self, at: str, action: RequestAction, name: str, wait_s: float = 1.0, *, waits: bool = False
+        self, at: str, action: str, name: str, wait_s: float = 1.0, *, waits: bool = False
     ) -> str:
         """Run a command about one host; return the error, or '' if it succeeded."""
-        request = Request(action, (name,))
+        request = command_for(action, (name,))
         agent_of(self.hosts[at]).handle_input(
             MasterRequest(len(self._responses), request, wait=waits)
         )

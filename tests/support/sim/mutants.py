@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import Any
 
 from supvisors.core import ClusterView, Core, CoreOptions
+from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import (
     DirectCommand,
     Input,
@@ -21,7 +22,7 @@ from supvisors.core.protocol.inputs import (
     ProcessChanged,
     Started,
 )
-from supvisors.core.protocol.messages import Request, SavedTable
+from supvisors.core.protocol.messages import SavedTable
 from supvisors.core.protocol.outputs import (
     CompleteRequest,
     InstructPlugin,
@@ -180,7 +181,7 @@ def with_strategy(old: RunningFailureStrategy, new: RunningFailureStrategy) -> t
     )
 
 
-def with_requests(change: Callable[[Request], Request]) -> type[Core]:
+def with_requests(change: Callable[[Any], Command]) -> type[Core]:
     """Return a core that misreads the requests of operators."""
 
     class Mutant(Core):

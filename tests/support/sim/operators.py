@@ -8,8 +8,11 @@ from functools import partial
 from random import Random
 from typing import Final
 
+import msgspec
+
 from supvisors.agent import handlers
 from supvisors.agent.handlers.context import CheckedRules
+from supvisors.core.operators.command import AdministrativeCommand, DesiredCommand
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.core.protocol.records import RulesRecord
@@ -415,7 +418,8 @@ class Operators:
             self._history.commands.sort(key=lambda command: command.issued_s)
         input_ = deferred.make_input(request)
         if call.caller is not call.executor and isinstance(input_, MasterRequest):
-            wanted = replace(input_.wanted, console=call.caller.host.address)
+            assert isinstance(input_.wanted, DesiredCommand | AdministrativeCommand)
+            wanted = msgspec.structs.replace(input_.wanted, console=call.caller.host.address)
             input_ = replace(input_, wanted=wanted)
         call.executor.handle_input(input_)
 

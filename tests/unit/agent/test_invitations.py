@@ -32,8 +32,8 @@ from supvisors.cli.setup.key_target import key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
-from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.cluster.host_names import NAME_LENGTH_MAX
+from supvisors.core.operators.commands.roster import AddHost
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.keys import KeyStore
@@ -83,8 +83,8 @@ class Director:
     def _order(self, call: Invocation, order: Deferred[bool]) -> None:
         asked = order.make_input(call.request)
         assert isinstance(asked, MasterRequest)
-        assert asked.wanted.entry is not None
-        assert asked.wanted.argument == ONLY_NEW
+        assert isinstance(asked.wanted, AddHost)
+        assert asked.wanted.scope == "new"
         if any(entry.name in asked.wanted.names for entry in self.roster):
             call.reply(fault="FAILED", text="the name is taken")
             return

@@ -40,7 +40,6 @@ from supvisors.core.protocol.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
-    Request,
     Vote,
 )
 from supvisors.core.protocol.records import RulesRecord
@@ -48,6 +47,7 @@ from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, Supviso
 from tests.stress.fuzz.envelopes import decode_outcome
 from tests.stress.fuzz.target import mutate
 from tests.support.bus.strategies import envelopes
+from tests.support.core.commands import command_for
 
 CODEC = Codec()
 EXIT = ExitFacts(1, 2, 3, "why")
@@ -89,7 +89,7 @@ APPLYING = CallEnvelope(
         "boot",
         5,
         6,
-        request=Request("apply_rules", rules=RulesRecord()),
+        request=command_for("apply_rules", rules=RulesRecord()),
     )
 )
 OUTCOME = CallResultEnvelope(CallResult("1", "FAILED", "why"))
@@ -203,7 +203,6 @@ EXIT_PATH = "body.record.ProcessChanged.exit"
         (ORDER, "body.call.heartbeat", -1),
         (ORDER, "body.call.timeout_s", -1),
         (ORDER, "body.call.leader.epoch", -1),
-        (APPLYING, "body.call.request.rules", None),
         (APPLYING, "body.call.request.rules.applied_ns", -1),
         (OUTCOME, "body.answer.call_id", ""),
     ],

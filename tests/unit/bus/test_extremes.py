@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import is_dataclass, replace
-from typing import Any, Final, get_args, get_type_hints
+from typing import Any, ClassVar, Final, get_args, get_origin, get_type_hints
 
 import msgspec
 import pytest
@@ -25,6 +25,12 @@ from supvisors.bus.codec import (
     StreamRequest,
     TablePart,
 )
+from supvisors.core.operators.command import Command
+from supvisors.core.operators.commands.programs import RollingRestart
+from supvisors.core.operators.commands.rules_apply import ApplyRules
+from supvisors.core.operators.commands.scale import Scale
+from supvisors.core.operators.commands.update import BeginUpdate
+from supvisors.core.operators.decoding import COMMANDS
 from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -86,12 +92,17 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.storage.table_format import encode_message
 from tests.support.bus.member import BOOT, NAME, Member
+from tests.support.core.commands import command_for
 
 pytestmark = pytest.mark.slow
 
 EXTREMES: Final = (-NUMBER_MAX - 1, 0, 2**31, 2**53 - 1, NUMBER_MAX)
 #: A field of a message: the names of its class and of itself.
 Field = tuple[str, str]
+
+
+def carrying(command: Command) -> Call:
+    return Call("1", "request", "", "", None, BOOT, 2, 5, request=command)
 
 
 def samples() -> list[Any]:
@@ -133,7 +144,8 @@ def samples() -> list[Any]:
     command = RunCommand(cluster.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)
     location = Location("shop:web", NAME, stopped_at=1)
-    request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1", replaces=1)
+    rolling = RollingRestart(("shop:web",), by=f"{NAME}#1")
+    scale = Scale(("shop:web",), by=f"{NAME}#1")
     event = PublishedEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, NAME))
     return [
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
@@ -146,7 +158,7 @@ def samples() -> list[Any]:
         StreamRequest(1, "alpha", BOOT, None, HostSets(member=NAME, rules_timestamp=1)),
         RecordsReply(1, NAME, BOOT, 0, records[:1]),
         NothingYet(1, NAME),
-        CallEnvelope(Call("1", "request", "", "", None, BOOT, 2, 5, request=request)),
+        *(CallEnvelope(carrying(command)) for command in (rolling, scale)),
         CallEnvelope(
             Call(
                 "1",
@@ -192,12 +204,14 @@ def table_messages() -> list[TableMessage]:
         HostStep(1, NAME),
         ReleaseMark("shop", NAME, 1),
     )
-    restore = Request("restore", by=f"{NAME}#1", backup=Backup(1, 2, rules=RulesRecord(1)))
+    restore = command_for("restore", by=f"{NAME}#1", backup=Backup(1, 2, rules=RulesRecord(1)))
     return [
         TableProbe(rival, version),
         TableState(master, Version(1, 1, "alpha", BOOT), "disk"),
         TableFetch(master, version),
-        LargeCall(Call("1", "request", "", "", None, BOOT, 2, 5, request=restore)),
+        LargeCall(carrying(restore)),
+        LargeCall(carrying(ApplyRules(RulesRecord(), 1, by=f"{NAME}#1"))),
+        LargeCall(carrying(BeginUpdate(Deployment(1, 1), replaces=1, by=f"{NAME}#1"))),
         *(TableUpdate(rival, Batch(None, version, (record,))) for record in records),
     ]
 
@@ -205,14 +219,15 @@ def table_messages() -> list[TableMessage]:
 def fields_of(kind: Any) -> dict[str, Any]:
     """Return the types of the fields of a message by name; none of any other type."""
     is_struct = isinstance(kind, type) and issubclass(kind, msgspec.Struct)
-    return get_type_hints(kind) if is_struct or is_dataclass(kind) else {}
+    hints = get_type_hints(kind) if is_struct or is_dataclass(kind) else {}
+    return {name: hint for name, hint in hints.items() if get_origin(hint) is not ClassVar}
 
 
 def integers(kind: Any, field: Field = ("", "")) -> Iterator[Field]:
     """Yield the fields that hold integers, by the types alone."""
     if kind is int:
         yield field
-    for part in get_args(kind):
+    for part in COMMANDS.values() if kind is Request else get_args(kind):
         yield from integers(part, field)
     for name, hint in fields_of(kind).items():
         yield from integers(hint, (kind.__name__, name))
@@ -262,7 +277,7 @@ def test_extreme_integer_neither_crashes_the_core_nor_corrupts_its_output(sample
         member.rest(5)  # until the statuses of addresses are published again
         # these count on from the highest numbers that are known
         member.handle_input(SetFence("beta", fenced=False))
-        member.handle_input(MasterRequest(1, Request("disable", ("shop:web",))))
+        member.handle_input(MasterRequest(1, command_for("disable", ("shop:web",))))
         member.rest(1)
 
 

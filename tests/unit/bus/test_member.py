@@ -33,7 +33,6 @@ from supvisors.core.protocol.messages import (
     EventHistory,
     Fence,
     PublishedEvent,
-    Request,
     RpcAction,
     Vote,
 )
@@ -47,6 +46,7 @@ from supvisors.domain.runs import (
     ProgramReport,
 )
 from tests.support.bus.member import BOOT, NAME, Member
+from tests.support.core.commands import command_for
 from tests.support.core.stage import LOCAL
 
 SEEDS = range(8)
@@ -254,7 +254,7 @@ def call(action: RpcAction, by: str, **fields: Any) -> CallEnvelope:
         lambda by: call("stop", by),
         lambda by: call("start", by, argument="--other"),
         lambda by: call("stop", NAME, leader=Vote(1, by, BOOT)),
-        lambda by: call("request", NAME, request=Request("shutdown", by=f"{by}#1")),
+        lambda by: call("request", NAME, request=command_for("shutdown", by=f"{by}#1")),
     ],
     ids=["stop", "start", "as master", "request"],
 )

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from supvisors.bus.validation import InvalidValueError, check_call
 from supvisors.core import Policy
+from supvisors.core.operators.commands.programs import StartPrograms
 from supvisors.core.protocol.inputs import CallReceived, DirectCommand
-from supvisors.core.protocol.messages import Call, Request, RequestAction
+from supvisors.core.protocol.messages import Call
 from supvisors.core.protocol.outputs import RunLocal, SendCallResult
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.domain.model import ExtraArgs, RunningFailureStrategy
@@ -63,7 +65,7 @@ def test_restart_after_a_crash_keeps_the_extra_arguments(cluster: ManagedCluster
     ],
 )
 def test_restart_or_drain_keeps_the_extra_arguments(
-    cluster: ManagedCluster, action: RequestAction, name: str
+    cluster: ManagedCluster, action: str, name: str
 ) -> None:
     cluster.ask_master(action, name)
     cluster.execute_all()
@@ -265,8 +267,8 @@ def test_local_arguments_apply_only_on_their_own_host() -> None:
 
 
 def test_a_peer_cannot_pass_its_arguments_off_as_the_masters_own() -> None:
-    request = Request("start_process", (WEB,), by=f"{LOCAL}#1", keeps_arguments=True)
+    request = StartPrograms((WEB,), by=f"{LOCAL}#1", keeps_arguments=True)
     call = Call("gamma-1", "request", "", "", None, "1", 1, 5, request=request)
     check_call(call)
     with pytest.raises(InvalidValueError, match="extra arguments"):
-        check_call(replace(call, request=replace(request, argument="--other")))
+        check_call(replace(call, request=msgspec.structs.replace(request, extra_args="--other")))

@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import (
     ConciliationStrategy,
     ProcessRule,
@@ -49,7 +48,7 @@ START_WEB = f"start {WEB} at alpha"
     ],
 )
 def test_commands_treat_a_process_awaiting_autorestart_as_running(
-    action: RequestAction, name: str, commands: list[str]
+    action: str, name: str, commands: list[str]
 ) -> None:
     cluster = crashed()
     request = cluster.ask_master(action, name)
@@ -63,7 +62,7 @@ def test_commands_treat_a_process_awaiting_autorestart_as_running(
 
 @pytest.mark.parametrize("action", ["restart", "shutdown"])
 def test_cluster_shutdown_stops_a_process_awaiting_autorestart_in_order(
-    action: RequestAction,
+    action: str,
 ) -> None:
     cluster = crashed()
     cluster.ask_master(action)

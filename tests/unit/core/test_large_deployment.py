@@ -17,7 +17,7 @@ from supvisors.core.protocol.inputs import (
     StreamRecordReceived,
     Wake,
 )
-from supvisors.core.protocol.messages import CallResult, Request, TableUpdate
+from supvisors.core.protocol.messages import CallResult, TableUpdate
 from supvisors.core.protocol.outputs import Output, RunLocal, SendCall, SendTableMessage
 from supvisors.core.protocol.records import DefinitionChange, Deployment, HostStep
 from supvisors.domain.deployments import (
@@ -28,6 +28,7 @@ from supvisors.domain.deployments import (
     StepState,
 )
 from supvisors.domain.model import ProcessInfo, ProcessState
+from tests.support.core.commands import command_for
 from tests.support.core.large import BOOT, CoreWithManyPeers
 
 pytestmark = pytest.mark.slow
@@ -56,7 +57,7 @@ class Fleet(CoreWithManyPeers):
         steps = tuple(HostStep(0, name, "f" * 16, (CHANGE,)) for name in self.names)
         deployment = Deployment(healthy_time_s=healthy_time_s)
         self.written_bytes = 0
-        request = Request("begin_deployment", deployment=deployment, steps=steps)
+        request = command_for("begin_deployment", deployment=deployment, steps=steps)
         self._handle(MasterRequest(1, request, wait=False))
         self.commit()
 

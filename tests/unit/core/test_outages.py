@@ -7,13 +7,14 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.explain.health import MASTER_WAIT_S, assess_health
+from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome, Phase, UpdateStage
 from tests.support.core.alarms import Watched, watched
+from tests.support.core.commands import command_for
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.health import CHECKED, DB, MOVING, REQUIRED, WEB, agreed
 from tests.support.core.managed import ManagedCluster, ranks
@@ -219,7 +220,7 @@ def test_slow_first_start_and_slow_restart_by_an_operator_raise_no_alarm() -> No
 def test_stop_by_an_operator_ends_the_outage_of_an_update() -> None:
     cluster = replaced_service(SERVICE)
     assert health_after(cluster, 12) == "Down"
-    cluster.handle_input(MasterRequest(1, Request("stop_application", ("shop",))))
+    cluster.handle_input(MasterRequest(1, command_for("stop_application", ("shop",))))
     cluster.execute_all()
     assert health_after(cluster, 12) == "Healthy"
 
@@ -286,13 +287,16 @@ def published(shop: Shop) -> list[ApplicationStatus]:
 @pytest.mark.parametrize(
     ("failover", "request_"),
     [
-        ("spread", Request("rolling_restart", tuple(f"shop:{name}" for name in POOL.split()))),
-        ("together", Request("rolling_restart", tuple(f"shop:{name}" for name in POOL.split()))),
-        ("spread", Request("drain", ("beta",))),
+        ("spread", command_for("rolling_restart", tuple(f"shop:{name}" for name in POOL.split()))),
+        (
+            "together",
+            command_for("rolling_restart", tuple(f"shop:{name}" for name in POOL.split())),
+        ),
+        ("spread", command_for("drain", ("beta",))),
     ],
 )
 def test_replacing_the_workers_of_a_pool_in_turn_is_no_major_failure(
-    failover: str, request_: Request
+    failover: str, request_: Command
 ) -> None:
     shop = Shop(POOL, REQUIRED_POOL, failover=failover).started()
     shop.forget()

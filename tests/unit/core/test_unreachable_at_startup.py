@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.protocol.messages import HostLost, RequestAction, Vote
+from supvisors.core.protocol.messages import HostLost, Vote
 from supvisors.core.protocol.outputs import FetchStream
 from supvisors.core.protocol.records import Assignment, RunRecord
 from supvisors.domain.model import ProcessInfo
@@ -84,7 +84,7 @@ def test_automatic_start_waits_for_a_host_that_only_peers_can_reach() -> None:
     ("action", "name"), [("start_process", "shop:web"), ("restart_application", "shop")]
 )
 def test_commands_do_not_start_a_program_whose_assigned_host_has_not_reported_yet(
-    action: RequestAction, name: str
+    action: str, name: str
 ) -> None:
     cluster = joined()
     cluster.run_for(30)

@@ -20,7 +20,7 @@ from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults, RPCError, xmlrpc_marshal
 
 from supvisors.api.table import SPECS, Parameter
-from supvisors.core.operators import role_changes
+from supvisors.core.operators.commands import directors
 from supvisors.plugin.rpc.access import CLUSTER, LOCAL, OFF, RpcAccess
 from supvisors.plugin.rpc.forwarding import (
     CALL_TIMEOUT_S,
@@ -327,7 +327,7 @@ def test_role_change_may_take_as_long_as_the_agent_waits_for_it(name: str) -> No
     calls = calls_to(Agent(), CALL_TIMEOUT_S)
     getattr(SupvisorsRPCInterface(calls, RpcAccess(is_unix=True)), name)("beta")
     [call] = calls._calls.values()
-    assert call.deadline_s > time.monotonic() + role_changes.TIMEOUT_S
+    assert call.deadline_s > time.monotonic() + directors.TIMEOUT_S
 
 
 #: The read-only methods, which a server without a password allows.

@@ -10,16 +10,19 @@ from supvisors.agent.handlers.context import (
     CommandRejectedError,
     Deferred,
     Immediate,
+    to_master,
 )
 from supvisors.core import ClusterView
+from supvisors.core.operators.commands.disable import Disable, Enable
+from supvisors.core.operators.commands.drain import Drain, Undrain
+from supvisors.core.operators.commands.recover import AcceptTable
+from supvisors.core.operators.commands.update import AcceptOutdated
 from supvisors.core.protocol.inputs import (
-    MasterRequest,
     RecoverQuorum,
     RemoteQuery,
     SetAbsence,
     SetFence,
 )
-from supvisors.core.protocol.messages import Request
 from supvisors.domain.model import AddressState
 
 #: Supervisor's log levels by name and by number, and the agent's level for each.
@@ -46,7 +49,7 @@ def enable(context: CommandContext, named: str) -> Deferred[bool]:
             "FAILED",
             f"{named} is not disabled: there is nothing to enable",
         )
-    return Deferred(lambda request: MasterRequest(request, Request("enable", held)))
+    return to_master(Enable(held))
 
 
 def disable(context: CommandContext, named: str) -> Deferred[bool]:
@@ -61,7 +64,7 @@ def disable(context: CommandContext, named: str) -> Deferred[bool]:
             "FAILED",
             f"{named} is already disabled. Hint: run 'supvisors enable {named}' to undo that",
         )
-    return Deferred(lambda request: MasterRequest(request, Request("disable", enabled)))
+    return to_master(Disable(enabled))
 
 
 # --- addresses -----------------------------------------------------------------------------
@@ -78,7 +81,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
         )
     lookup.check_master(view)
     lookup.check_quorum(view)
-    return Deferred(lambda request: MasterRequest(request, Request("drain", (name,)), wait))
+    return to_master(Drain((name,)), wait)
 
 
 def undrain(context: CommandContext, name: str) -> Deferred[bool]:
@@ -86,7 +89,7 @@ def undrain(context: CommandContext, name: str) -> Deferred[bool]:
     lookup.check_address(context.addresses, name)
     if lookup.desired_state(context.view, "address", name) != "drained":
         raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to undo")
-    return Deferred(lambda request: MasterRequest(request, Request("undrain", (name,))))
+    return to_master(Undrain((name,)))
 
 
 def fence(context: CommandContext, name: str) -> Immediate[bool]:
@@ -134,8 +137,7 @@ def accept_outdated(context: CommandContext, name: str, group: str) -> Deferred[
     lookup.check_address(context.addresses, name)
     if group:
         lookup.application(context.view, group)
-    wanted = Request("accept", (name,), argument=group)
-    return Deferred(lambda request: MasterRequest(request, wanted, wait=False))
+    return to_master(AcceptOutdated((name,), group), wait=False)
 
 
 def recover_quorum(context: CommandContext) -> Immediate[bool] | Deferred[bool]:
@@ -148,8 +150,7 @@ def recover_quorum(context: CommandContext) -> Immediate[bool] | Deferred[bool]:
     if view.needs_recovery:
         return Immediate(RecoverQuorum(), _done)
     if view.is_table_incomplete and view.master is not None:
-        command = Request("accept_table")
-        return Deferred(lambda request: MasterRequest(request, command, wait=False))
+        return to_master(AcceptTable(), wait=False)
 
     if view.master == view.local:
         cause = "it is the master, and no recovery is needed"

@@ -5,9 +5,8 @@ from __future__ import annotations
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import BackupFiles, CommandContext, Deferred
 from supvisors.api.results import RestoreBody
-from supvisors.core.operators.backups import HOSTS_ONLY
+from supvisors.core.operators.commands.backup import Restore
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request
 
 
 def get_backup(context: CommandContext) -> str:
@@ -40,7 +39,7 @@ def restore_backup(
 
     if dry_run or not body["changes"]:
         return body
-    command = Request("restore", argument=HOSTS_ONLY if is_hosts_only else "", backup=backup)
+    command = Restore(backup, "hosts" if is_hosts_only else "")
     return Deferred(lambda request: MasterRequest(request, command, wait=False), lambda _: body)
 
 

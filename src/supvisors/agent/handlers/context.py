@@ -10,8 +10,8 @@ from typing import Generic, Protocol, TypeVar, overload
 from supvisors.api.results import ClusterBody, ControlBody
 from supvisors.api.roles import Role
 from supvisors.core import ClusterView
-from supvisors.core.explain.dry_run import SnapshotSource
 from supvisors.core.operators.backups import RestorePlan
+from supvisors.core.operators.command import Command, Snapshots
 from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.protocol.inputs import (
     DirectCommand,
@@ -187,7 +187,7 @@ class CommandContext:
     addresses: Sequence[AddressStatus]
     infos: Callable[[str], Sequence[ProcessOnAddress]]
     why: Callable[[str], ProcessExplanation | None]
-    snapshot: SnapshotSource
+    snapshot: Snapshots
     rules: RuleBook
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
@@ -341,3 +341,8 @@ class Checked(Generic[_Result_co]):
 
     check: Callable[[], None]
     command: Deferred[_Result_co]
+
+
+def to_master(command: Command, wait: bool = True) -> Deferred[bool]:
+    """Return the result of a handler that has the master carry out a command."""
+    return Deferred(lambda request: MasterRequest(request, command, wait))

@@ -11,16 +11,37 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.context import (
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    to_master,
+)
 from supvisors.agent.handlers.new_groups import check_rules_known, check_stop_lasts
 from supvisors.api.roles import Role
 from supvisors.api.table import HEALTHY_TIME_MAX_S
 from supvisors.core import rejections
+from supvisors.core.operators.commands.applications import (
+    RestartApplication,
+    StartAll,
+    StartApplication,
+    StopAll,
+    StopApplication,
+)
+from supvisors.core.operators.commands.conflicts import Conciliate, Keep
+from supvisors.core.operators.commands.move import Move
+from supvisors.core.operators.commands.programs import (
+    RestartPrograms,
+    RollingRestart,
+    StartAnyProgram,
+    StartPrograms,
+    StopPrograms,
+)
+from supvisors.core.operators.commands.shutdown import RestartCluster, ShutDownCluster
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.model import MOVABLE_WHILE_DOWN
 from supvisors.domain.model import (
     AddressState,
@@ -72,7 +93,7 @@ def start_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred[bool]:
     """Start processes on the hosts that their rules and the strategy select."""
-    return _start("start_process", context, strategy, _startable(context, named), extra_args, wait)
+    return _start(StartPrograms, context, strategy, _startable(context, named), extra_args, wait)
 
 
 def start_any_process(
@@ -98,12 +119,8 @@ def start_any_process(
     _check_role(context, candidates, extra_args)
     keeps = _keeps_args(context, candidates, extra_args)
 
-    request = Request(
-        "start_any_process",
-        strategy=chosen,
-        argument=extra_args,
-        pattern=pattern,
-        keeps_arguments=keeps,
+    request = StartAnyProgram(
+        pattern=pattern, strategy=chosen, extra_args=extra_args, keeps_arguments=keeps
     )
     return Deferred(lambda request_id: MasterRequest(request_id, request, wait), str)
 
@@ -113,11 +130,11 @@ def restart_process(
 ) -> Deferred[bool]:
     """Stop processes on all hosts, then start them where their rules and the strategy select."""
     targets = _restartable(context, named)
-    return _start("restart_process", context, strategy, targets, extra_args, wait)
+    return _start(RestartPrograms, context, strategy, targets, extra_args, wait)
 
 
 def _start(
-    action: RequestAction,
+    kind: type[StartPrograms | RestartPrograms],
     context: CommandContext,
     strategy: str | int,
     targets: tuple[str, ...],
@@ -129,8 +146,10 @@ def _start(
     keeps = _keeps_args(context, targets, extra_args) and address in ("", context.view.local)
     _check_args(context, targets, extra_args, is_here=keeps)
     _check_start(context)
-    fields = {"strategy": chosen, "address": address, "keeps_arguments": keeps}
-    return _request(action, wait, names=targets, argument=extra_args, **fields)
+    command = kind(
+        targets, strategy=chosen, address=address, extra_args=extra_args, keeps_arguments=keeps
+    )
+    return to_master(command, wait)
 
 
 def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bool]:
@@ -141,7 +160,7 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bo
     if not any(_is_present(context, name) or _may_start(context, name) for name in targets):
         text = f"{', '.join(targets)} is not running on any host: there is nothing to stop"
         raise CommandRejectedError("NOT_RUNNING", text)
-    return _request("stop_process", wait, names=targets)
+    return to_master(StopPrograms(targets), wait)
 
 
 def restart_in_batches(
@@ -174,14 +193,7 @@ def restart_in_batches(
         )
 
     _check_start(context)
-    return _request(
-        "rolling_restart",
-        wait,
-        names=running,
-        at_a_time=at_a_time,
-        strategy=chosen,
-        healthy_s=healthy_s,
-    )
+    return to_master(RollingRestart(running, at_a_time, healthy_s, strategy=chosen), wait)
 
 
 # --- the copy on one host ------------------------------------------------------------------
@@ -193,7 +205,7 @@ def start_on_host(
     """Start processes on one host."""
     targets = _startable(context, named)
     _check_on_host(context, targets, address)
-    return _start("start_process", context, "", targets, extra_args, wait, address)
+    return _start(StartPrograms, context, "", targets, extra_args, wait, address)
 
 
 def restart_on_host(
@@ -211,7 +223,7 @@ def restart_on_host(
             f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
             f"{named} --host {address}'",
         )
-    return _start("restart_process", context, "", targets, extra_args, wait, address)
+    return _start(RestartPrograms, context, "", targets, extra_args, wait, address)
 
 
 def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
@@ -234,7 +246,7 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
 
     targets = _names([s for s in statuses if address in s.addresses or _has_replicas(context, s)])
     if targets:
-        return _request("stop_process", wait, names=targets, address=address)
+        return to_master(StopPrograms(targets, address), wait)
 
     if is_reachable:
         raise CommandRejectedError("NOT_RUNNING", f"{named} is not running on {address}")
@@ -257,7 +269,7 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
     movable = [each for each in singles if each.addresses or _is_coming_back(context, each)]
     targets = _names(movable or statuses)  # the master explains why these cannot be moved
     _check_on_host(context, targets, address)
-    return _request("move", wait, names=targets, address=address)
+    return to_master(Move(targets, address), wait)
 
 
 def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
@@ -281,7 +293,7 @@ def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> 
         targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
 
     lookup.check_master(context.view)
-    return _request("keep", wait, names=targets, address=address)
+    return to_master(Keep(targets, address), wait)
 
 
 def _check_on_host(context: CommandContext, targets: Sequence[str], address: str) -> None:
@@ -314,7 +326,7 @@ def start_application(
     _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
-    return _request("start_application", wait, names=(name,), strategy=chosen)
+    return to_master(StartApplication((name,), strategy=chosen), wait)
 
 
 def restart_application(
@@ -324,7 +336,7 @@ def restart_application(
     _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
-    return _request("restart_application", wait, names=(name,), strategy=chosen)
+    return to_master(RestartApplication((name,), strategy=chosen), wait)
 
 
 def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
@@ -345,15 +357,15 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
         )
 
     if context.view.master is None:  # without a master, stop all at once and ignore stop_sequence
-        return _request("stop_process", wait, names=targets, is_for_application=True)
+        return to_master(StopPrograms(targets, is_for_application=True), wait)
     lookup.check_master(context.view)
-    return _request("stop_application", wait, names=(name,))
+    return to_master(StopApplication((name,)), wait)
 
 
 def restart_sequence(context: CommandContext, wait: bool) -> Deferred[bool]:
     """Start every application that has a start sequence, in that sequence."""
     _check_start(context)
-    return _request("restart_sequence", wait)
+    return to_master(StartAll(), wait)
 
 
 def stop_all_applications(context: CommandContext, wait: bool) -> Deferred[bool]:
@@ -362,9 +374,9 @@ def stop_all_applications(context: CommandContext, wait: bool) -> Deferred[bool]
         managed = [
             s for s in context.view.processes if context.rules.is_managed(s.application_name)
         ]
-        return _request("stop_process", wait, names=_names(managed), is_for_all=True)
+        return to_master(StopPrograms(_names(managed), is_for_all=True), wait)
     lookup.check_master(context.view)
-    return _request("stop_all_applications", wait)
+    return to_master(StopAll(), wait)
 
 
 # --- conflicts and the whole system --------------------------------------------------------
@@ -379,26 +391,22 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred[bool]:
     if not context.view.conflicts:
         raise CommandRejectedError("FAILED", rejections.NO_CONFLICT)
     lookup.check_master(context.view)
-    return _request("conciliate", wait=False, strategy=chosen.name)
+    return to_master(Conciliate(strategy=chosen), wait=False)
 
 
 def restart(context: CommandContext) -> Deferred[bool]:
     """Stop all applications in their stop sequence, then restart every supervisord."""
     lookup.check_master(context.view)
-    return _request("restart", wait=False)
+    return to_master(RestartCluster(), wait=False)
 
 
 def shutdown(context: CommandContext) -> Deferred[bool]:
     """Stop all applications in their stop sequence, then shut down every supervisord."""
     lookup.check_master(context.view)
-    return _request("shutdown", wait=False)
+    return to_master(ShutDownCluster(), wait=False)
 
 
 # --- helpers ---------------------------------------------------------------------------
-
-
-def _request(action: RequestAction, wait: bool, **fields: Any) -> Deferred[bool]:
-    return Deferred(lambda request: MasterRequest(request, Request(action, **fields), wait))
 
 
 def _check_start(context: CommandContext) -> None:

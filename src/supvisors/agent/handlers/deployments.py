@@ -37,9 +37,9 @@ from supvisors.api.table import DEPLOYMENT_TIMEOUT_S
 from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.deployment.submission import relation_to
 from supvisors.core.explain.deployments import current, summary, warning_about
+from supvisors.core.operators.commands.update import BeginUpdate, CancelUpdate
 from supvisors.core.protocol.inputs import MasterRequest, RemoteQuery
 from supvisors.core.protocol.limits import NAME_LENGTH_MAX
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import NAMES_STORED_MAX, DefinitionChange, Deployment, HostStep
 from supvisors.domain.deployments import DeploymentState, Relation, StepState
 from supvisors.domain.model import AddressState
@@ -150,8 +150,7 @@ def begin_deployment(
             final_rules=rules.final_sections if rules is not None else "",
             changed_options=readings.changed_options,
         )
-        request = Request(
-            "begin_deployment",
+        request = BeginUpdate(
             rules=(rules.interim or rules.record) if rules is not None else None,
             replaces=context.view.rules_timestamp,
             deployment=deployment,
@@ -201,7 +200,7 @@ def _default_timeout_s(context: CommandContext, readings: _Readings) -> int:
 def cancel_deployment(context: CommandContext) -> Deferred[int]:
     """Have the master revert the deployment that is running."""
     lookup.check_master(context.view)
-    return _send(Request("cancel_deployment"))
+    return _send(CancelUpdate())
 
 
 def get_deployment(context: CommandContext, number: int) -> DeploymentBody:
@@ -272,7 +271,7 @@ def deployment_fields(deployments: Sequence[DeploymentRecords]) -> DeploymentsPa
     return {"deployments": bodies} if bodies else {}
 
 
-def _send(request: Request) -> Deferred[int]:
+def _send(request: BeginUpdate | CancelUpdate) -> Deferred[int]:
     """Send a request to the master, whose result is the number of the deployment or ''."""
     return Deferred(
         lambda request_id: MasterRequest(request_id, request, wait=False),

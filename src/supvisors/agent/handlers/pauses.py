@@ -5,11 +5,15 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.context import (
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    to_master,
+)
 from supvisors.agent.handlers.new_groups import check_rules_known
 from supvisors.api.roles import Role
-from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request
+from supvisors.core.operators.commands.pause import Pause, Resume
 from supvisors.domain.notice import APPLICATION_PAUSED
 
 REASON_LENGTH_MAX: Final = 200
@@ -31,7 +35,7 @@ def pause(context: CommandContext, applications: str, reason: str) -> Deferred[b
                 "nor fences it. Hint: leave it out",
             )
 
-    return _send(context, Request("pause", names, reason=reason))
+    return _send(context, Pause(names, reason))
 
 
 def resume(context: CommandContext, applications: str, confirm_off: str) -> Deferred[bool]:
@@ -45,7 +49,7 @@ def resume(context: CommandContext, applications: str, confirm_off: str) -> Defe
                 f"nothing was resumed, because confirming that {confirm_off} is off requires the "
                 "role admin. Hint: use a token with that role",
             )
-    return _send(context, Request("resume", _names(context, applications), address=confirm_off))
+    return _send(context, Resume(_names(context, applications), confirm_off))
 
 
 def _names(context: CommandContext, applications: str) -> tuple[str, ...]:
@@ -60,7 +64,7 @@ def _names(context: CommandContext, applications: str) -> tuple[str, ...]:
     return names
 
 
-def _send(context: CommandContext, request: Request) -> Deferred[bool]:
+def _send(context: CommandContext, command: Pause | Resume) -> Deferred[bool]:
     lookup.check_master(context.view)
     lookup.check_quorum(context.view)
-    return Deferred(lambda request_id: MasterRequest(request_id, request))
+    return to_master(command)

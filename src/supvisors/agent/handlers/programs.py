@@ -23,8 +23,8 @@ from supvisors.agent.handlers.outcome import UP_STATES, StateVerifier
 from supvisors.api.results import ControlBody
 from supvisors.api.table import exclusive_pair
 from supvisors.core import rejections
+from supvisors.core.operators.commands.scale import Scale
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
-from supvisors.core.protocol.messages import Request
 from supvisors.core.reconciler.model import Reason, State
 from supvisors.domain.runs import ProgramKind
 from supvisors.text.signal_names import signal_name
@@ -166,7 +166,7 @@ def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferre
         text = f"{program} is scaled to {count} of {len(names)}"
         return {"changed": True, "message": text, "notes": [note] if idle else []}
 
-    request = Request("scale", (program,), count=count)
+    request = Scale((program,), count)
     return Deferred(lambda request_id: MasterRequest(request_id, request, wait), result)
 
 

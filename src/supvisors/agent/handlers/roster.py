@@ -10,11 +10,12 @@ from supvisors.agent.handlers.context import (
     CommandRejectedError,
     Deferred,
     JoinHandler,
+    to_master,
 )
 from supvisors.api.results import RemovalBody
-from supvisors.core.operators.removal import ONLY_DEAD
-from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request
+from supvisors.core.operators.command import Command
+from supvisors.core.operators.commands.directors import Demote, Promote
+from supvisors.core.operators.commands.roster import AddHost, RemoveHosts, ReplaceHost
 from supvisors.domain.model import AddressState
 
 #: A request must fit into one message to the master.
@@ -27,31 +28,33 @@ def add_address(
 ) -> Deferred[bool]:
     """Add a host to the cluster, or update the address, port and key of an existing one."""
     entry = _join_handler(context).entry(name, host, port, key)
-    return _send_to_master(context, Request("add_address", (name,), entry=entry))
+    return _send_to_master(context, AddHost((name,), entry))
 
 
 def remove_address(context: CommandContext, name: str) -> Deferred[bool]:
     """Remove a host from the cluster."""
     lookup.check_address(context.addresses, name)
-    return _send_to_master(context, Request("remove_address", (name,)))
+    return _send_to_master(context, RemoveHosts((name,)))
 
 
 def replace_address(context: CommandContext, name: str) -> Deferred[bool]:
     """Allow another machine to take over the name of a dead host."""
     lookup.check_address(context.addresses, name)
-    return _send_to_master(context, Request("replace_address", (name,)))
+    return _send_to_master(context, ReplaceHost((name,)))
 
 
 def promote(context: CommandContext, name: str) -> Deferred[bool]:
     """Promote a member host to director."""
     lookup.check_address(context.addresses, name)
-    return _send_to_master(context, Request("promote", (name,)))
+    lookup.check_master(context.view)
+    return to_master(Promote((name,)))
 
 
 def demote(context: CommandContext, name: str) -> Deferred[bool]:
     """Demote a director to a member."""
     lookup.check_address(context.addresses, name)
-    return _send_to_master(context, Request("demote", (name,)))
+    lookup.check_master(context.view)
+    return to_master(Demote((name,)))
 
 
 def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> Deferred[bool]:
@@ -60,8 +63,7 @@ def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> De
     if not hosts or len(names) > NAMES_LENGTH_MAX:
         text = f"the list of hosts must have 1 to {NAMES_LENGTH_MAX} characters"
         raise CommandRejectedError("BAD_ARGUMENTS", f"{text}. Hint: split a longer list")
-    argument = ONLY_DEAD if only_dead else ""
-    return _send_to_master(context, Request("remove_address", hosts, argument=argument))
+    return _send_to_master(context, RemoveHosts(hosts, "dead" if only_dead else ""))
 
 
 def preview_removal(context: CommandContext, names: str) -> list[RemovalBody]:
@@ -98,9 +100,9 @@ def invite(context: CommandContext, minutes: int, name: str) -> str:
     return _join_handler(context).invite(minutes, name)
 
 
-def _send_to_master(context: CommandContext, command: Request) -> Deferred[bool]:
+def _send_to_master(context: CommandContext, command: Command) -> Deferred[bool]:
     lookup.check_master(context.view)
-    return Deferred(lambda request: MasterRequest(request, command, wait=False))
+    return to_master(command, wait=False)
 
 
 def _join_handler(context: CommandContext) -> JoinHandler:

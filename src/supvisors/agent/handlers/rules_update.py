@@ -18,8 +18,8 @@ from supvisors.agent.handlers.context import (
 from supvisors.agent.handlers.remote import checked as checked_json
 from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
+from supvisors.core.operators.commands.rules_apply import ApplyRules
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
-from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
 from supvisors.domain.model import Distribution, ProcessStatus
@@ -137,7 +137,7 @@ def _master_request(
     context: CommandContext, checked: CheckedRules
 ) -> Callable[[RequestId], MasterRequest]:
     lookup.check_master(context.view)
-    command = Request("apply_rules", rules=checked.record, replaces=checked.replaces)
+    command = ApplyRules(checked.record, checked.replaces)
     return lambda request: MasterRequest(request, command)
 
 

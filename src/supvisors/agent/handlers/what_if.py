@@ -6,8 +6,9 @@ A dry run is rejected in the same cases as the real command.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
+
+import msgspec
 
 from supvisors.agent.dump import Dump, write_dump
 from supvisors.agent.handlers import administration, control, lookup, programs
@@ -26,10 +27,10 @@ from supvisors.core.explain.dry_run import (
     fencing_warning,
     suspension_note,
     try_loss,
-    try_request,
 )
-from supvisors.core.operators.requests import RequestRejectedError
+from supvisors.core.operators.command import DesiredCommand
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
+from supvisors.core.rejections import RequestRejectedError
 from supvisors.domain.model import AddressState
 
 
@@ -180,9 +181,10 @@ def _simulate(context: CommandContext, command: Deferred[object]) -> DryRunBody:
         starts = (PlannedCommand(1, "start", n, context.view.local) for n in request.namespecs)
         return _body(context, DryRunOutcome(tuple(starts)))
     assert isinstance(request, MasterRequest), "a query has no dry run"
-    wanted = replace(request.wanted, console=context.console)
+    assert isinstance(request.wanted, DesiredCommand), "no other command has one"
+    wanted = msgspec.structs.replace(request.wanted, console=context.console)
     try:
-        return _body(context, try_request(context.view, context.snapshot, wanted))
+        return _body(context, wanted.preview(context.view, context.snapshot))
     except RequestRejectedError as rejected:
         raise CommandRejectedError(rejected.fault, str(rejected)) from None
 

@@ -31,9 +31,9 @@ from supvisors.bus.recent import RECENT_S
 from supvisors.bus.zmq.invitation_port import InvitationPort
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.config import ConfigError, Settings, shared_options
-from supvisors.core.cluster.enrolment import ONLY_NEW
+from supvisors.core.operators.commands.roster import AddHost
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request, RosterEntry
+from supvisors.core.protocol.messages import RosterEntry
 from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import read_in_thread, start_task
 from supvisors.domain.model import Topology
@@ -247,9 +247,9 @@ class InvitationService:
 
         invitation.entry = entry
         invitation.respond = respond
-        add_request = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
+        add_request = AddHost((entry.name,), entry, scope="new")
         reply = partial(self._on_master_response, invitation)
-        call = Invocation(secrets.token_hex(5), add_request.action, (), reply, "invitation")
+        call = Invocation(secrets.token_hex(5), "add_address", (), reply, "invitation")
         self._submit(call, Deferred(lambda id_: MasterRequest(id_, add_request, wait=False)))
 
     def _check_name_is_free(self, entry: RosterEntry) -> None:

@@ -82,7 +82,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
             uses it to reject a command that was delayed.
         key: identifies the command in `AwaitCommand`. It is empty for a query.
         role: the role of the member's caller, which applies only if the member is a console.
-        is_from_supervisorctl: the command stands for Supervisor's own start command; see `Request`.
+        is_from_supervisorctl: the command stands for Supervisor's own start command; see `Command`.
     """
 
     method: Name

@@ -10,11 +10,14 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, Protocol
 
+import msgspec
+
 from supvisors.agent import handlers
 from supvisors.agent.serving.forked import ForkedWorker
 from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role
 from supvisors.api.table import SPECS
+from supvisors.core.operators.command import Command
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.protocol.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
@@ -51,7 +54,7 @@ class Invocation:
             the call has already checked that the caller may run the command.
         console: the member that has relayed the call, or '' for a local caller.
         repeat: runs the command again in a moment, or else calls its argument to give up.
-        is_from_supervisorctl: see `Request`.
+        is_from_supervisorctl: see `Command`.
     """
 
     request: RequestId
@@ -178,7 +181,8 @@ class CommandRunner:
         self._waiting[call.request] = command, call
         core_input = command.make_input(call.request)
         if isinstance(core_input, MasterRequest):
-            wanted = replace(
+            assert isinstance(core_input.wanted, Command)
+            wanted = msgspec.structs.replace(
                 core_input.wanted,
                 console=call.console,
                 is_from_supervisorctl=call.is_from_supervisorctl,

@@ -10,6 +10,7 @@ See docs/internals/storage.md.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
@@ -19,7 +20,7 @@ from supvisors.core.cluster.lease import Lease
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.protocol.inputs import SnapshotReceived
-from supvisors.core.protocol.messages import HostSets, Request, RosterEntry
+from supvisors.core.protocol.messages import HostSets, RosterEntry
 from supvisors.core.protocol.outputs import DirectorsChanged, FetchStream, RosterChanged
 from supvisors.core.protocol.records import DIRECTORS_KEY, Director, DirectorRecord
 from supvisors.core.replication.quorum import Quorum
@@ -239,9 +240,11 @@ class DirectorChanges:
             "Hint: try again in a few seconds, or check the warnings of 'supvisors status'"
         )
 
-    def why_not(self, request: Request) -> str:
-        """Return why a host cannot be promoted or demoted now, or '' if it can."""
-        (name,) = request.names
+    def why_not_promote(self, name: str) -> str:
+        """Return why a host cannot be promoted now, or '' if it can."""
+        return self._why_not(name, self._why_not_promote)
+
+    def _why_not(self, name: str, check: Callable[[Address], str]) -> str:
         address = self._addresses.get(name)
         if not self._directors.has_members:
             return (
@@ -250,19 +253,22 @@ class DirectorChanges:
             )
         if address is None:
             return f"{name} is not a host of this cluster. Hint: 'supvisors status' lists the hosts"
-        check = self._why_not_promote if request.action == "promote" else self._why_not_demote
         return self.why_busy(name) or check(address)
 
-    def handle_request(self, request: Request) -> str:
-        """Promote or demote a host. Return an error text, or '' if done."""
-        if why_not := self.why_not(request):
-            return why_not
-        (name,) = request.names
-        directors = [self._describe(each) for each in self._directors.names if each != name]
-        if request.action == "promote":
-            directors.append(replace(self._describe(name), key=request.argument))
-        self._write(directors)
-        return ""
+    def promote(self, name: str, public_key: str) -> str:
+        """Make a member a director. Return an error text, or '' if done."""
+        if not (why_not := self.why_not_promote(name)):
+            self._write([*self._others(name), replace(self._describe(name), key=public_key)])
+        return why_not
+
+    def demote(self, name: str) -> str:
+        """Make a director a member. Return an error text, or '' if done."""
+        if not (why_not := self._why_not(name, self._why_not_demote)):
+            self._write(self._others(name))
+        return why_not
+
+    def _others(self, name: str) -> list[Director]:
+        return [self._describe(each) for each in self._directors.names if each != name]
 
     def _why_not_promote(self, host: Address) -> str:
         names = self._directors.names

@@ -16,7 +16,7 @@ from supvisors.core.cluster.host_names import normalize_name, why_invalid
 from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
-from supvisors.core.protocol.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
+from supvisors.core.protocol.messages import FIRST_STAMP, Heartbeat, RosterEntry
 from supvisors.core.protocol.outputs import RosterChanged
 from supvisors.core.protocol.records import HostRecord, TableRecord
 from supvisors.core.shared import Shared
@@ -24,8 +24,6 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import AddressSet
 from supvisors.domain.model import AddressState
 
-#: The request argument that allows adding a host but not changing an existing one.
-ONLY_NEW: Final = "new"
 #: The distance between an agent's first and last port.
 PORT_SPAN: Final = 4
 #: The most removed hosts that one heartbeat names.
@@ -223,13 +221,11 @@ class Enrolment:
 
     # --- operator requests on the master ---------------------------------------------------
 
-    def handle_request(self, request: Request) -> str:
+    def add(self, entry: RosterEntry, *, must_be_new: bool) -> str:
         """Add a host to the cluster. Return why that is not possible, or '' on success."""
-        (name,) = request.names
-        entry = request.entry
+        name = entry.name
         peer = self._addresses.get(name)
-        assert entry is not None, "the bus checks it"
-        if peer is not None and request.argument == ONLY_NEW:
+        if peer is not None and must_be_new:
             return f"the name {name} is already in use. Hint: choose another name"
         if why_not := self._why_not_add(peer, entry):
             return why_not

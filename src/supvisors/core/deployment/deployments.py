@@ -23,17 +23,18 @@ from supvisors.core.deployment.machine import DeploymentRecords, Observation, ac
 from supvisors.core.deployment.observer import ProgramObserver
 from supvisors.core.deployment.standbys import Standbys
 from supvisors.core.deployment.submission import continued, groups_of, relation_to
-from supvisors.core.operators.requests import RequestRejectedError
-from supvisors.core.protocol.messages import CallResult, Request
+from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import (
     NO_STORED_RULES,
     Deletion,
     Deployment,
     HostStep,
     Key,
+    ReleaseMark,
     RulesRecord,
     TableRecord,
 )
+from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.rulebook import RulesRestorer
 from supvisors.core.shared import Shared
 from supvisors.domain.deployments import (
@@ -207,51 +208,59 @@ class Deployments:
 
     # --- requests --------------------------------------------------------------------------
 
-    def begin(self, request: Request, store_rules: Callable[[], object]) -> list[Deployment]:
+    def begin(
+        self,
+        submitted: Deployment,
+        read: Sequence[HostStep],
+        store_rules: Callable[[], Sequence[object]],
+        *,
+        by: str,
+    ) -> list[Deployment]:
         """Write the records of a new deployment, and return the one that the command should follow.
 
         The result is empty if there is nothing to change.
 
         Args:
-            store_rules: writes the rules of the request, if it has any.
+            read: what each host has read.
+            store_rules: writes the rules of the command, if it has any, and returns them.
+            by: the ID of the command.
 
         Raises:
             RequestRejectedError: a deployment with other files is making progress.
         """
-        assert request.deployment is not None, "the bus checks it"
         earlier = self._read(self._table.get)
         latest = earlier[-1] if earlier else None
-        relation = relation_to(latest, request.steps)
+        relation = relation_to(latest, read)
 
         if latest is not None and relation is Relation.ATTACHES:
             return [latest.deployment]
         if latest is not None and relation is Relation.CONFLICTS:
             raise RequestRejectedError("FAILED", _conflict_text(latest.deployment))
 
-        store_rules()
+        rules = store_rules()
         replaced = latest.deployment if latest and relation is Relation.REPLACES else None
-        steps = self._take_over_steps(request.steps, earlier)
-        if not groups_of(steps) and request.rules is None and replaced is None:
+        steps = self._take_over_steps(read, earlier)
+        if not groups_of(steps) and not rules and replaced is None:
             return []
 
         number = latest.deployment.number + 1 if latest is not None else 1
-        deployment = self._new_deployment(request, number, steps, replaced)
+        deployment = self._new_deployment(submitted, number, steps, replaced)
         self._write([deployment, *(_numbered(step, number) for step in steps)])
         if replaced is not None:
             self._write([self._ended(replace(replaced, state=DeploymentState.REPLACED))])
 
         self._delete_oldest(earlier)
         self._driving = _Driving(self._clock.now, self._clock.now)
-        self._outbox.note("update begun", ("number", number), ("by", request.by))
+        self._outbox.note("update begun", ("number", number), ("by", by))
         return [deployment]
 
-    def adopt(self, request: Request) -> list[Deployment]:
-        """Store a later deployment of another master, and continue it; see `handover.py`.
+    def adopt(
+        self, adopted: Deployment, its_steps: Sequence[HostStep], marks: Sequence[ReleaseMark]
+    ) -> list[Deployment]:
+        """Store and continue a later deployment of another master (`orchestration/handover.py`).
 
         Nothing is written while another deployment is running. The sender repeats its request.
         """
-        adopted = request.deployment
-        assert adopted is not None, "the bus checks it"
         earlier = self._read(self._table.get)
         latest = earlier[-1].deployment if earlier else Deployment()
         is_busy = bool(earlier) and not latest.state.has_ended
@@ -259,7 +268,7 @@ class Deployments:
             return []
 
         # A host has only one step that is not closed.
-        hosts = {step.host for step in request.steps}
+        hosts = {step.host for step in its_steps}
         for progress in earlier:
             steps = (step for step in progress.steps.values() if not step.is_closed)
             self._write(replace(step, is_closed=True) for step in steps if step.host in hosts)
@@ -267,8 +276,8 @@ class Deployments:
         # Both masters may have used the same number.
         number = max(adopted.number, latest.number + 1)
         adopted = replace(adopted, number=number, replaces=0)
-        self._write([adopted, *(replace(step, number=number) for step in request.steps)])
-        self._standbys.adopt(request.marks, number, after_timestamp=latest.timestamp)
+        self._write([adopted, *(replace(step, number=number) for step in its_steps)])
+        self._standbys.adopt(marks, number, after_timestamp=latest.timestamp)
         self._desired.raise_timestamp(adopted.timestamp)
 
         self._delete_oldest(earlier)
@@ -304,10 +313,8 @@ class Deployments:
         return list(steps.values())
 
     def _new_deployment(
-        self, request: Request, number: int, steps: list[HostStep], replaced: Deployment | None
+        self, submitted: Deployment, number: int, steps: list[HostStep], replaced: Deployment | None
     ) -> Deployment:
-        submitted = request.deployment
-        assert submitted is not None
         groups = sorted(groups_of(steps).union(submitted.groups))
         timestamp = self._desired.new_timestamp()
         self._desired.raise_timestamp(timestamp)
@@ -317,8 +324,6 @@ class Deployments:
             number=number,
             timestamp=timestamp,
             groups=tuple(groups),
-            operator=request.operator,
-            issued_at=request.console or request.by.rpartition("#")[0],
             began_s=self._wall_s,
             were_down=self._programs.not_working(groups),
             were_off=self._programs.not_requested(groups),
@@ -335,7 +340,7 @@ class Deployments:
             were_off=tuple(sorted({*deployment.were_off, *replaced.were_off})),
         )
 
-    def cancel(self, request: Request) -> list[Deployment]:
+    def cancel(self, operator: str) -> list[Deployment]:
         """Begin the reversal of the deployment that is running, and return its record.
 
         Raises:
@@ -353,7 +358,7 @@ class Deployments:
         if progress.deployment.state is DeploymentState.REVERTING:
             return [progress.deployment]
 
-        by = request.operator or "an operator"
+        by = operator or "an operator"
         cancelled = replace(progress.deployment, reverts=True, is_cancelled=True)
         after = machine.fail(progress.with_deployment(cancelled), f"{by} has cancelled it")
         self._store(progress, after)

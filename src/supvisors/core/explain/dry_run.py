@@ -6,18 +6,16 @@ Every start and stop succeeds, and all take equally long.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence, Set
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.core import rejections
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import texts
 from supvisors.core.explain.predicted_requires import requirements_of, resolve
 from supvisors.core.explain.predicted_update import PlannedUpdate, UpdatedSlots
 from supvisors.core.explain.standbys import DEFECT_TEXTS
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
     DOWN_FOR_NOW,
@@ -48,7 +46,6 @@ from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
     FAILED_HEALTH,
     AddressState,
-    ConciliationStrategy,
     HealthState,
     namespec,
 )
@@ -57,9 +54,8 @@ from supvisors.domain.permits import Fencing, needed_of
 from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
-SnapshotSource = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
+SnapshotSource = Callable[[], tuple[Cluster, Sequence[Application]]]
 
-_REQUEST_ID: Final = "dry-run"
 #: The reasons that a change in another application can remove.
 _OBSTACLES: Final = (Reason.NO_HOST_FITS, Reason.REQUIREMENT, Reason.OTHER_DISABLED)
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
@@ -95,82 +91,24 @@ class DryRunOutcome:
     risks: tuple[str, ...] = ()
 
 
-def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -> DryRunOutcome:
-    """Return the predicted result of an operator's request.
-
-    Raises:
-        RequestRejectedError: the master would reject the request.
-    """
-    if request.action == "conciliate":
-        cluster, applications = snapshot(None)
-        cluster = replace(cluster, conciliation_strategy=ConciliationStrategy(request.strategy))
-        simulation = _Simulation(cluster, applications)
-        return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
-
-    request = replace(request, by=_REQUEST_ID, console=request.console or view.local)
-    cluster, applications = snapshot(request)
-    if request.action == "stop_process":
-        return _stop_at_once(view, request)
-
-    # A restart of one host's duplicate is sent straight to that host.
-    if (
-        request.action == "restart_process"
-        and request.address
-        and request.names[0] in view.conflicts
-    ):
-        commands = (
-            PlannedCommand(step, action, name, request.address)
-            for step, action in ((1, "stop"), (2, "start"))
-            for name in request.names
-        )
-        return DryRunOutcome(tuple(commands))
-
-    simulation = _Simulation(cluster, applications, request.action)
-    outcome = simulation.run(lambda status: status.cause.request == _REQUEST_ID)
-    left = (_why_skipped(request, slot) for slot in simulation.managed_slots())
-    return replace(outcome, problems=(*outcome.problems, *dict.fromkeys(filter(None, left))))
-
-
-def _why_skipped(request: Request, slot: Slot) -> str:
-    """Return why a request will skip a program that it covers, or '' if it will not."""
-    if request.action == "drain":
-        is_there = any(run.address in request.names for run in slot.live_runs)
-        return texts.left_running(slot, is_drain=True) if is_there else ""
-
-    if slot.namespec not in request.names and slot.namespec.partition(":")[0] not in request.names:
-        return ""
-    if slot.desired.is_surplus:
-        return ""
-
-    is_restart = request.action in ("restart_application", "restart_process", "rolling_restart")
-    if slot.live_runs:
-        return texts.left_running(slot, is_drain=False) if is_restart else ""
-
-    is_needed = slot.rule.required and request.action in (
-        "start_application",
-        "restart_application",
-    )
-    return rejections.disabled(slot.namespec) if is_needed and slot.desired.is_disabled else ""
-
-
-def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:
-    """Predict a request to stop named processes, which hosts execute without the master."""
-    named = frozenset(request.names)
-    commands: list[PlannedCommand] = []
-    down = []
-    for status in view.processes:
-        name = namespec(status.application_name, status.process_name)
-        hosts = [host for host in status.addresses if request.address in ("", host)]
-        if name in named and hosts:
-            commands += (PlannedCommand(1, "stop", name, host) for host in hosts)
-            if len(hosts) == len(status.addresses):
-                down.append(name)
-    return DryRunOutcome(tuple(commands), tuple(sorted(down)))
+def predict(
+    cluster: Cluster,
+    applications: Sequence[Application],
+    is_affected: Callable[[Status], bool],
+    *,
+    order: Mapping[str, tuple[int, ...]] | None = None,
+    why_skipped: Callable[[Slot], str] = lambda _slot: "",
+) -> DryRunOutcome:
+    """Return what the master would do with this input; see `DesiredCommand.preview`."""
+    simulation = _Simulation(cluster, applications, order)
+    outcome = simulation.run(is_affected)
+    left = filter(None, map(why_skipped, simulation.managed_slots()))
+    return replace(outcome, problems=(*outcome.problems, *dict.fromkeys(left)))
 
 
 def try_update(snapshot: SnapshotSource, update: PlannedUpdate) -> DryRunOutcome:
     """Return the starts that would follow a deployment's stops, and the programs left down."""
-    cluster, applications = snapshot(None)
+    cluster, applications = snapshot()
     builder = UpdatedSlots(cluster, applications, update)
     updated = [builder.application(each) for each in applications]
     simulation = _Simulation(cluster, updated)
@@ -194,7 +132,7 @@ def try_update(snapshot: SnapshotSource, update: PlannedUpdate) -> DryRunOutcome
 
 def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOutcome:
     """Return the predicted result of a power failure on a RUNNING host."""
-    cluster, applications = snapshot(None)
+    cluster, applications = snapshot()
     only_there = {
         namespec(status.application_name, status.process_name)
         for status in view.processes
@@ -251,7 +189,7 @@ def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) 
     if not _why_no_master(view, off) or running <= off:
         return ""
 
-    cluster, applications = snapshot(None)
+    cluster, applications = snapshot()
     names = [
         each.record.name
         for each in applications
@@ -275,7 +213,7 @@ def suspension_note(view: ClusterView, snapshot: SnapshotSource, lost: str) -> s
     if len(left.intersection(view.voters)) >= needed_of(len(view.voters)):
         return ""
 
-    cluster, applications = snapshot(None)
+    cluster, applications = snapshot()
     names: dict[str, dict[str, None]] = {}
     for each in applications if cluster.has_permits else ():
         for slot in each.slots:
@@ -312,17 +250,6 @@ def _why_no_master(view: ClusterView, lost: Set[str]) -> str:
             f"{len(voters)} left"
         )
     return ""
-
-
-def _places(action: str, applications: Sequence[Application]) -> dict[str, tuple[int, ...]]:
-    """Return the sort key of each application for `start --all` or `stop --all`, otherwise {}."""
-    if action == "restart_sequence":
-        return {each.record.name: (each.rule.start_sequence,) for each in applications}
-    if action != "stop_all_applications":
-        return {}
-    stop_order = requirements_of(applications).stop_order
-    places = {each.record.name: stop_order(each.record.name) for each in applications}
-    return {name: (-rank, -depth) for name, (rank, depth) in places.items()}
 
 
 class _IdleSlots:
@@ -372,13 +299,16 @@ class _Simulation:
     """An in-memory model of a master and its hosts.
 
     Args:
-        action: that of the simulated request, or '' for an event.
+        order: the sort key of each application, for a command that takes them in sequence.
     """
 
     def __init__(
-        self, cluster: Cluster, applications: Sequence[Application], action: str = ""
+        self,
+        cluster: Cluster,
+        applications: Sequence[Application],
+        order: Mapping[str, tuple[int, ...]] | None = None,
     ) -> None:
-        self._places = _places(action, applications)
+        self._order = order or {}
         self.hosts = {
             name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
         }
@@ -478,7 +408,7 @@ class _Simulation:
                 self._cluster, list(self._applications.values()), reconcile_with_jobs
             )
             self._applications = {each.record.name: each for each in resolved}
-            names.sort(key=lambda name: self._places.get(name, ()))
+            names.sort(key=lambda name: self._order.get(name, ()))
 
             before = dict(self._applications), dict(self._busy)
             commands = [command for name in names for command in self._reconcile(name, step)]
@@ -538,8 +468,8 @@ class _Simulation:
             earlier = ""
 
         # `start --all` and `stop --all` follow the sequence of the applications.
-        if self._places:
-            ahead = (each for each in self._in_sequence if self._places[each] < self._places[name])
+        if self._order:
+            ahead = (each for each in self._in_sequence if self._order[each] < self._order[name])
             earlier = min(ahead, default=earlier)
 
         moving = next((each for each, moves in self._busy.items() if moves and each != name), "")

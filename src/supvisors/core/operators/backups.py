@@ -19,7 +19,6 @@ from supvisors.core.cluster.enrolment import shares_ports
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
 from supvisors.core.operators.local_stops import local_stop
-from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
 from supvisors.core.protocol.records import (
     NO_CAUSE,
@@ -38,14 +37,12 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.core.reconciler.model import HostState, Reason, SlotOutcome
 from supvisors.core.reconciler.runs import is_operator_stop
+from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.rulebook import RuleBook, RulesRestorer, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
 from supvisors.domain.model import AddressState, RunningFailureStrategy, Topology, application_of
 from supvisors.domain.runs import ACTIVE_PHASES, Phase, Run
-
-#: The argument of a request that restores only the hosts, their fences and their absences.
-HOSTS_ONLY: Final = "hosts"
 
 _STOPPED_PHASES: Final = frozenset({Phase.STOPPED_BY_COMMAND, Phase.STOPPED_LOCALLY})
 

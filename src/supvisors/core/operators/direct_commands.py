@@ -55,7 +55,12 @@ class _Command:
 
 
 class DirectCommands:
-    """Sends starts and stops straight to supervisords, bypassing the master, and awaits results."""
+    """Sends starts and stops straight to supervisords, bypassing the master, and awaits results.
+
+    Attributes:
+        awaiting_arguments: the IDs of the commands whose extra arguments this host stores as soon
+            as the master has accepted them.
+    """
 
     def __init__(self, shared: Shared, calls: PeerCalls, desired: DesiredStates) -> None:
         self._clock = shared.clock
@@ -64,6 +69,7 @@ class DirectCommands:
         self._calls = calls
         self._desired = desired
         self._commands: list[_Command] = []
+        self.awaiting_arguments: set[str] = set()
 
     def send(
         self,

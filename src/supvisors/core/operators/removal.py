@@ -5,22 +5,17 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
-from supvisors.core.operators.requests import MasterNotReadyError, RequestRejectedError
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import Assignment
 from supvisors.core.reconciler.model import HostState
+from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
 from supvisors.domain.runs import Phase
-
-#: The argument of a request that is rejected unless all its hosts are dead.
-ONLY_DEAD: Final = "dead"
 
 _Programs = defaultdict[str, set[str]]
 
@@ -77,12 +72,9 @@ class HostRemovals:
             for address in (self._addresses[name] for name in names)
         ]
 
-    def execute(self, request: Request) -> None:
-        """As the master, remove all hosts of a request or none; raises `RequestRejectedError`."""
-        if not self._coordinator.table.is_writable:  # its copy may lack runs or a promotion
-            raise MasterNotReadyError
-
-        names = tuple(dict.fromkeys(request.names))
+    def remove(self, hosts: Sequence[str], *, must_be_dead: bool) -> None:
+        """As the master, remove all these hosts or none; raises `RequestRejectedError`."""
+        names = tuple(dict.fromkeys(hosts))
         for name in names:
             if self._addresses.get(name) is None:
                 text = f"{name} is not a host of this cluster: 'supvisors status' lists the hosts"
@@ -90,7 +82,7 @@ class HostRemovals:
 
         previews = self.preview(names)
         for each in previews:
-            if request.argument == ONLY_DEAD and not each.is_dead:
+            if must_be_dead and not each.is_dead:
                 text = f"{each.name} is not known to be dead. Hint: check 'supvisors status'"
                 raise RequestRejectedError("FAILED", text)
             if each.problem:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
 from operator import attrgetter
-from typing import Final, Literal
+from typing import ClassVar, Final, Literal
 
 from supvisors.core.protocol.limits import (
     Count,
@@ -20,12 +20,9 @@ from supvisors.core.protocol.limits import (
 from supvisors.core.protocol.records import (
     Assignment,
     Cause,
-    Deployment,
     DesiredState,
     DirectorRecord,
-    HostStep,
     Machine,
-    ReleaseMark,
     RulesRecord,
     TableRecord,
 )
@@ -460,49 +457,6 @@ class LastKnown:
 
 
 #: The requests that reach the master, by the number of `names` that they carry.
-ActionWithoutName = Literal[
-    "restart_sequence",
-    "stop_all_applications",
-    "start_any_process",
-    "conciliate",
-    "restart",
-    "shutdown",
-    "apply_rules",
-    "restore",
-    "accept_table",
-    "begin_deployment",
-    "cancel_deployment",
-    "adopt_deployment",
-    "pause",
-    "resume",
-]
-ActionWithOneName = Literal[
-    "start_application",
-    "stop_application",
-    "restart_application",
-    "scale",
-    "drain",
-    "undrain",
-    "promote",
-    "demote",
-    "add_address",
-    "replace_address",
-    "accept",
-]
-ActionWithNames = Literal[
-    "start_process",
-    "restart_process",
-    "stop_process",
-    "rolling_restart",
-    "move",
-    "keep",
-    "enable",
-    "disable",
-    "remove_address",
-    "pause",
-    "resume",
-]
-RequestAction = Literal[ActionWithoutName, ActionWithOneName, ActionWithNames]
 
 
 @immutable
@@ -532,70 +486,26 @@ class Backup:
     last_hosts: tuple[tuple[str, Name], ...] = ()
 
 
-@immutable
 class Request:
-    """A request of an operator to the master.
+    """What the bus needs to know of an operator's command; see `core/operators/command.py`.
 
     Attributes:
-        names: one application, some processes, one address or nothing, depending on `action`.
-        strategy: name of a starting or conciliation strategy, '' for the one of the rules.
-        argument: extra arguments of a start; the public key of a host that is promoted.
-        at_a_time: how many processes a rolling restart has down at a time.
-        healthy_s: see `Cause`.
-        by: the ID of the request: the host at which it was issued, and its number there.
-        entry: for `add_address`, the new host's endpoint and key.
-        address: the host to which a start, stop, restart, move or keep applies, or '' for any.
-            For `resume`, the host that is confirmed to be off.
-        reason: for `pause`. Without `names`, both commands apply to all applications.
-        operator: the name that the operator gave, if any.
-        rules: for `apply_rules` and `begin_deployment`, the new rules without their timestamp.
-        replaces: the timestamp of the stored rules on which they are based, or None for any.
-        backup: for `restore`.
-        console: the member at which the operator gave the command, if a director relays it.
-        pattern: for `start_any_process`, a regular expression for the namespec.
-        is_for_all: the `stop_process` stands for a `stop --all` that cannot follow the sequences.
-        is_for_application: the `stop_process` stands for the stop of a whole application, which
-            cannot follow its stop sequence.
-        keeps_arguments: the start has extra arguments that stay on the operator's host, so the
-            master must start the programs there. `argument` is not sent to other hosts.
-        count: for `scale`, whose name is `GROUP:PROGRAM`.
-        is_from_supervisorctl: the `start_process` stands for Supervisor's own start command, which
-            scripts give on every host and in any order. It is accepted although an entry of
-            `requires` is down, and it resumes the schedule of a job without running the job.
-        deployment, steps: for `begin_deployment`, its options and what each host has read. The
-            master completes these records. For `adopt_deployment`, those of another master.
-        marks: for `adopt_deployment`, that master's records of outdated hosts.
+        is_large: it may be too large for a normal call, and needs a `LargeCall`.
     """
 
-    action: RequestAction
-    names: tuple[Name, ...] = ()
-    strategy: str = ""
-    argument: str = ""
-    at_a_time: Count = 1
-    by: str = ""
-    entry: RosterEntry | None = None
-    address: str = ""
-    operator: str = ""
-    rules: RulesRecord | None = None
-    backup: Backup | None = None
-    console: NameOrEmpty = ""
-    pattern: Text = ""
-    is_for_all: bool = False
-    keeps_arguments: bool = False
-    count: Count = 0
-    healthy_s: Count = 0
-    replaces: Count | None = None
-    is_from_supervisorctl: bool = False
-    deployment: Deployment | None = None
-    steps: tuple[HostStep, ...] = ()
-    reason: Text = ""
-    marks: tuple[ReleaseMark, ...] = ()
-    is_for_application: bool = False
+    __slots__ = ()
+
+    by: str
+    is_large: ClassVar[bool] = False
 
     @property
-    def is_large(self) -> bool:
-        """Whether the request may be too large for a normal call, and needs a `LargeCall`."""
-        return self.rules is not None or self.backup is not None or self.deployment is not None
+    def documents(self) -> tuple[RosterEntry | RulesRecord | Backup, ...]:
+        """The values in it that the bus validates as it does in other messages."""
+        return ()
+
+    def why_invalid(self) -> str:
+        """Return why a peer may not send it although its fields have the right types, or ''."""
+        return ""
 
 
 # --- the assignment table --------------------------------------------------------------------

@@ -15,7 +15,6 @@ from supvisors.agent.handlers import (
     perform,
 )
 from supvisors.core.protocol.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
-from supvisors.core.protocol.messages import Request
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent, PlanStatus
 from supvisors.domain.model import (
@@ -31,6 +30,7 @@ from supvisors.domain.model import (
 )
 from tests.support.agent.contexts import VIEW, WEB_2, context_for
 from tests.support.command_requests import request_of
+from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.messages import assert_mentions
 
@@ -60,7 +60,7 @@ def knows(*names: str, address: str = "alpha") -> tuple[ProcessOnAddress, ...]:
 
 
 def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -> MasterRequest:
-    return MasterRequest(5, Request(action, names, **wanted), wait)
+    return MasterRequest(5, command_for(action, names, **wanted), wait)
 
 
 # --- accepted commands ---------------------------------------------------------------------
@@ -340,7 +340,7 @@ def test_stop_application_stops_processes_directly_without_a_master() -> None:
     assert isinstance(wait, Deferred)
     order = wait.make_input(7)
     assert isinstance(order, MasterRequest)
-    assert order.wanted == Request(
+    assert order.wanted == command_for(
         "stop_process", ("web:web_1", "web:web_2"), is_for_application=True
     )
 

@@ -30,7 +30,7 @@ def test_polled_command_does_not_build_a_cluster_view(name: str) -> None:
         core.addresses(),
         core.infos,
         core.why,
-        lambda _request: pytest.fail("a snapshot was taken"),
+        lambda _command=None: pytest.fail("a snapshot was taken"),
         NO_RULES,
         lambda _: (),
         STRATEGIES,

@@ -16,7 +16,6 @@ from supvisors.core.protocol.messages import (
     Fence,
     HostLost,
     PublishedEvent,
-    Request,
     RpcAction,
     Vote,
 )
@@ -24,6 +23,7 @@ from supvisors.core.protocol.outputs import FetchStream, RunLocal, SendCall, Sen
 from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.domain.model import ProcessEvent
 from supvisors.domain.model import ProcessState as S
+from tests.support.core.commands import command_for
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
 from tests.support.messages import assert_mentions
@@ -69,7 +69,7 @@ def test_commands_from_a_non_director_are_rejected(action: RpcAction) -> None:
 
 def test_master_ignores_requests_from_a_non_director() -> None:
     cluster = make_cluster(LOCAL, "beta")
-    request = Request("stop_application", ("shop",), by="gamma#1")
+    request = command_for("stop_application", ("shop",), by="gamma#1")
     cluster.handle_input(
         CallReceived("gamma", call(cluster, "request", namespec="", request=request))
     )

@@ -15,7 +15,7 @@ from supvisors.core.protocol.inputs import (
     MasterRequest,
     Wake,
 )
-from supvisors.core.protocol.messages import LeaseValue, Request, Vote
+from supvisors.core.protocol.messages import LeaseValue, Vote
 from supvisors.core.protocol.outputs import (
     LeaseOutput,
     ReadLease,
@@ -25,6 +25,7 @@ from supvisors.core.protocol.outputs import (
     WriteLease,
 )
 from supvisors.domain.model import Topology
+from tests.support.core.commands import command_for
 from tests.support.core.roles import Key, director
 from tests.support.core.stage import LOCAL, of, shared_of
 
@@ -293,12 +294,12 @@ def test_resign_does_nothing_unless_the_lease_is_held() -> None:
 
 @pytest.mark.parametrize(
     "first",
-    [Wake(), LocalTick(LOCAL, 1, 1), MasterRequest(2, Request("shutdown"))],
+    [Wake(), LocalTick(LOCAL, 1, 1), MasterRequest(2, command_for("shutdown"))],
     ids=["wake", "tick", "request"],
 )
 def test_holder_that_was_frozen_past_its_lease_sends_no_commands(first: Input) -> None:
     stage = director(Topology.NATS)
-    stage.handle_input(MasterRequest(1, Request("shutdown")))
+    stage.handle_input(MasterRequest(1, command_for("shutdown")))
     while not of(SendCall, stage.seconds(1)):
         assert stage.now < 20
     stage.key.value, stage.key.revision = OTHER, stage.key.revision + 1

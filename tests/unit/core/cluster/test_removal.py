@@ -5,11 +5,10 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.operators.removal import ONLY_DEAD
 from supvisors.core.protocol.inputs import RecoverQuorum, RemovalReported, SetFence
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CutLink, RosterChanged, RunLocal
 from supvisors.domain.model import ProcessState
+from tests.support.core.commands import command_for
 from tests.support.core.linked import LinkedCluster
 from tests.support.core.notices import warned
 from tests.support.core.stage import of
@@ -28,7 +27,7 @@ def reports_removal(cluster: LinkedCluster, name: str) -> bool:
 
 
 def remove(cluster: LinkedCluster, *names: str, argument: str = "") -> str:
-    return cluster.ask("d2", Request("remove_address", names, argument=argument))
+    return cluster.ask("d2", command_for("remove_address", names, argument=argument))
 
 
 def test_a_removed_member_reports_its_removal_until_it_is_added_again() -> None:
@@ -106,7 +105,7 @@ def test_majority_that_was_removed_after_a_recovery_does_not_form_a_second_clust
     cluster.seconds(10)
     cluster.handle_input("d1", RecoverQuorum())
     cluster.seconds(10)
-    assert cluster.ask("d1", Request("remove_address", removed)) == ""
+    assert cluster.ask("d1", command_for("remove_address", removed)) == ""
     cluster.seconds(10)
     for name in removed:
         cluster.start(name)
@@ -181,10 +180,10 @@ def test_dead_members_are_removed_in_one_change_or_not_at_all() -> None:
     assert [each.is_dead for each in previews] == [True, True, False, False]
     assert [round(each.silent_s) for each in previews[:3]] == [40, 20, 0]
     for name in ("alive", "fenced"):
-        assert "not known to be dead" in remove(cluster, "m1", name, argument=ONLY_DEAD)
+        assert "not known to be dead" in remove(cluster, "m1", name, argument="dead")
     assert "d3 is a director" in remove(cluster, "m1", "d3")
     assert not of(RosterChanged, cluster.nodes["d1"].outputs)
-    assert remove(cluster, "m1", "m2", argument=ONLY_DEAD) == ""
+    assert remove(cluster, "m1", "m2", argument="dead") == ""
     assert len(of(RosterChanged, cluster.nodes["d1"].outputs)) == 1
     assert list(cluster.states("d3")) == [*DIRECTORS, "alive", "fenced"]
 

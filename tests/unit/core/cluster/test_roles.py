@@ -18,15 +18,7 @@ from supvisors.core.protocol.inputs import (
     SetFence,
     SnapshotReceived,
 )
-from supvisors.core.protocol.messages import (
-    Absence,
-    Call,
-    Fence,
-    HostLost,
-    HostSets,
-    Request,
-    Vote,
-)
+from supvisors.core.protocol.messages import Absence, Call, Fence, HostLost, HostSets, Vote
 from supvisors.core.protocol.outputs import (
     AppendRecord,
     FetchStream,
@@ -47,6 +39,7 @@ from supvisors.domain.model import (
     ProcessState,
     Topology,
 )
+from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.roles import DOWN, UP, RoleStage, director, member
 from tests.support.core.stage import LOCAL, of, published, reasons
@@ -156,7 +149,7 @@ def test_master_sends_a_member_only_the_desired_state_of_its_own_processes(
         m1.got(m1.tap.add("lab", [ProcessInfo("lab", "probe", ProcessState.STOPPED)]))
     )
     before = of(SendHeartbeat, stage.seconds(1))[-1].heartbeat.desired_version
-    stage.handle_input(MasterRequest(1, Request("disable", ("shop:web", "lab:probe"))))
+    stage.handle_input(MasterRequest(1, command_for("disable", ("shop:web", "lab:probe"))))
     version = of(SendHeartbeat, stage.seconds(1))[-1].heartbeat.desired_version
     assert version > before
     for peer, names in ((m0, ["shop:web"]), (m1, ["lab:probe", "shop:web"])):
@@ -276,7 +269,7 @@ def test_next_sequence_step_waits_while_nats_is_down(action: str) -> None:
     if action == "stop":
         stage.seconds(2)
         stage.forget()
-        stage.handle_input(MasterRequest(1, Request("shutdown"), wait=False))
+        stage.handle_input(MasterRequest(1, command_for("shutdown"), wait=False))
     stage.seconds(2)
     (first,) = of(RunLocal, stage.outputs)
     stage.handle_input(DOWN)

@@ -8,7 +8,7 @@ from itertools import permutations
 import pytest
 
 from supvisors.core import Core, CoreOptions
-from supvisors.core.cluster.enrolment import ONLY_NEW, PORT_SPAN
+from supvisors.core.cluster.enrolment import PORT_SPAN
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.protocol.inputs import (
     ExtraArgsChanged,
@@ -18,7 +18,7 @@ from supvisors.core.protocol.inputs import (
     NatsLink,
     Started,
 )
-from supvisors.core.protocol.messages import Digests, Heartbeat, Request
+from supvisors.core.protocol.messages import Digests, Heartbeat
 from supvisors.core.protocol.outputs import (
     LogEntry,
     Output,
@@ -29,6 +29,7 @@ from supvisors.core.protocol.outputs import (
     WriteLease,
 )
 from supvisors.domain.model import ExtraArgs, ProcessState, SupvisorsState, Topology
+from tests.support.core.commands import command_for
 from tests.support.core.linked import LinkedCluster, entry
 from tests.support.core.notices import warned
 from tests.support.core.roles import Key
@@ -157,7 +158,7 @@ def test_master_rejects_invalid_roster_changes() -> None:
     assert "gamma already uses ports" in cluster.add(
         "beta", "x", host="gamma", port=65001 + PORT_SPAN
     )
-    only_new = Request("add_address", ("gamma",), argument=ONLY_NEW, entry=entry("gamma"))
+    only_new = command_for("add_address", ("gamma",), argument="new", entry=entry("gamma"))
     assert "the name gamma is already in use" in cluster.ask("beta", only_new)
     assert "is not a host of this cluster" in cluster.remove("beta", "nobody")
     run_web(cluster, "gamma")
@@ -187,7 +188,7 @@ def test_lost_host_can_be_removed() -> None:
     assert cluster.remove("beta", "gamma") == ""
     (warning,) = cluster.view("alpha").warnings
     assert warning.startswith("shop:web is STOPPED: its host gamma was lost")
-    assert cluster.ask("alpha", Request("stop_process", ("shop:web",))) == ""
+    assert cluster.ask("alpha", command_for("stop_process", ("shop:web",))) == ""
     cluster.agree("alpha", "beta")
     cluster.join("beta", "delta")
     cluster.agree("alpha", "beta", "delta")
@@ -249,7 +250,7 @@ def test_members_can_be_added_and_removed_in_a_star_topology() -> None:
 def test_master_restricts_extra_arguments_when_the_policy_changes_to_local() -> None:
     cluster = LinkedCluster("alpha")
     cluster.handle_input("alpha", ExtraArgsChanged(ExtraArgs.LOCAL))
-    wanted = Request("start_process", ("shop:web",), argument="--more")
+    wanted = command_for("start_process", ("shop:web",), argument="--more")
     assert "accepts extra arguments only on the host" in cluster.ask("alpha", wanted)
 
 

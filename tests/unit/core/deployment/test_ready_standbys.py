@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.explain.dry_run import try_loss, try_request
-from supvisors.core.protocol.messages import Request
+from supvisors.core.explain.dry_run import try_loss
 from supvisors.domain.runs import Defect
+from tests.support.core.commands import command_for, preview
 from tests.support.core.shop import Shop
 
 IN_ORDER = "<starting_strategy>CONFIG</starting_strategy>"
@@ -102,7 +102,7 @@ def test_preview_of_a_drain_has_a_risk_only_if_no_ready_host_is_left() -> None:
     miss_update(shop, "gamma")
 
     def risks() -> tuple[str, ...]:
-        return try_request(shop.core.view(), shop.core.snapshot, Request("drain", ("beta",))).risks
+        return preview(shop.core, command_for("drain", ("beta",))).risks
 
     assert risks() == ()
     shop.ask_master("drain", "delta")

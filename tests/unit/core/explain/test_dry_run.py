@@ -11,12 +11,11 @@ import pytest
 
 from supvisors.core import Core, Policy
 from supvisors.core.explain import dry_run
-from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
-from supvisors.core.operators.requests import RequestRejectedError
+from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
 from supvisors.core.protocol.inputs import Input
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import Output
 from supvisors.core.reconciler.observe import observe
+from supvisors.core.rejections import RequestRejectedError
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
@@ -25,6 +24,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
+from tests.support.core.commands import command_for, preview
 from tests.support.core.dump import read_dump
 from tests.support.core.large import PROCESSES, CoreWithManyPeers
 from tests.support.core.managed import ManagedCluster
@@ -42,11 +42,11 @@ def words(outcome: DryRunOutcome) -> list[str]:
     return [f"{each.action} {each.namespec} at {each.address}" for each in outcome.commands]
 
 
-def request(cluster: ManagedCluster, action: RequestAction, *names: str) -> None:
+def request(cluster: ManagedCluster, action: str, *names: str) -> None:
     """Check that a request has the predicted effect."""
     rejection = ""
     try:
-        outcome = try_request(cluster.core.view(), cluster.core.snapshot, Request(action, names))
+        outcome = preview(cluster.core, command_for(action, names))
     except RequestRejectedError as rejected:
         outcome = DryRunOutcome()
         rejection = str(rejected)
@@ -145,7 +145,7 @@ def test_host_loss_dry_run_predicts_the_failover_of_a_self_fenced_program_on_any
     assert run is not None
     as_follower = replace(dump.cluster, inherited_s=None)
     view = ManagedCluster({}).core.view()
-    outcome = try_loss(view, lambda _: (as_follower, dump.applications), run.address)
+    outcome = try_loss(view, lambda: (as_follower, dump.applications), run.address)
     assert [order.action for order in outcome.commands] == ["start"]
     assert (outcome.down, outcome.problems) == ((), ())
     assert "self_fence is 20 s" in outcome.notes[0]
@@ -159,7 +159,7 @@ def test_host_loss_dry_run_has_one_note_for_programs_with_the_same_self_fence() 
     assert slot.run is not None
     both = replace(dump.applications[0], slots=(slot, replace(slot, namespec="shop:worker")))
     view = ManagedCluster({}).core.view()
-    (note,) = try_loss(view, lambda _: (dump.cluster, [both]), slot.run.address).notes
+    (note,) = try_loss(view, lambda: (dump.cluster, [both]), slot.run.address).notes
     assert note.startswith(f"{slot.namespec}, shop:worker: a failover would take")
 
 
@@ -175,23 +175,23 @@ def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None
             if outputs and chance.random() < 0.02 and (view := self.view()).infos:
                 one = chance.choice(view.infos)
                 outcomes.append(try_loss(view, self.snapshot, one.address))
-                actions: list[RequestAction] = [
+                actions: list[str] = [
                     "start_application",
                     "stop_application",
                     "restart_application",
                 ]
                 requests = [
-                    Request("drain", (one.address,)),
-                    Request("start_process", (one.info.namespec,)),
-                    *(Request(action, (one.info.group,)) for action in actions),
+                    command_for("drain", (one.address,)),
+                    command_for("start_process", (one.info.namespec,)),
+                    *(command_for(action, (one.info.group,)) for action in actions),
                     *(
-                        Request("conciliate", strategy=name)
+                        command_for("conciliate", strategy=name)
                         for name in ("SENICIDE", "RESTART", "RUNNING_FAILURE")
                     ),
                 ]
                 for request in requests:
                     with suppress(RequestRejectedError):
-                        outcomes.append(try_request(view, self.snapshot, request))
+                        outcomes.append(preview(self, request))
             return outputs
 
     plan = replace(storm(chance), is_storm=True)
@@ -225,15 +225,15 @@ def test_sampling_of_idle_slots_does_not_change_a_prediction(
     cluster.run_for(2)
     view, snapshot = cluster.core.view(), cluster.core.snapshot
     requests = (
-        Request("rolling_restart", tuple(rules), at_a_time=1 + seed % 3),
-        Request("restart_application", ("shop",)),
-        Request("drain", ("beta",)),
+        command_for("rolling_restart", tuple(rules), at_a_time=1 + seed % 3),
+        command_for("restart_application", ("shop",)),
+        command_for("drain", ("beta",)),
     )
 
     def predictions() -> list[DryRunOutcome]:
         return [
             try_loss(view, snapshot, "beta"),
-            *(try_request(view, snapshot, r) for r in requests),
+            *(preview(cluster.core, r) for r in requests),
         ]
 
     complete = predictions()
@@ -245,9 +245,9 @@ def test_sampling_of_idle_slots_does_not_change_a_prediction(
 @pytest.mark.slow
 def test_dry_run_of_a_rolling_restart_does_not_evaluate_every_slot_at_each_step() -> None:
     core = CoreWithManyPeers(20, lambda _name, step: step(), is_same=True, director_count=3).core
-    rolling = Request("rolling_restart", ("app0:p0",), at_a_time=1)
+    rolling = command_for("rolling_restart", ("app0:p0",), at_a_time=1)
     with cProfile.Profile() as profile:
-        outcome = try_request(core.view(), core.snapshot, rolling)
+        outcome = preview(core, rolling)
     assert len(outcome.commands) == 2 * 20
     (evaluations,) = (e.callcount for e in profile.getstats() if e.code is observe.__code__)
     assert evaluations <= 3 * 20 * PROCESSES

@@ -7,7 +7,7 @@ from typing import Final
 import pytest
 
 from supvisors.core.protocol.inputs import MasterRequest, Started
-from supvisors.core.protocol.messages import Fence, Request, RosterEntry
+from supvisors.core.protocol.messages import Fence, RosterEntry
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, RulesRecord
 from supvisors.domain.model import (
     ApplicationRule,
@@ -15,6 +15,7 @@ from supvisors.domain.model import (
     ProcessState,
     RunningFailureStrategy,
 )
+from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.steps import restore
@@ -57,7 +58,7 @@ def test_restored_drain_moves_nothing_but_prevents_new_starts_on_the_host() -> N
     cluster = rebuilt()
     drain = DesiredState("", "beta", stop=Cause(OLD_NS, CauseKind.DRAIN, address="beta"))
     assert restore(cluster, desired=(drain,)) == []
-    cluster.handle_input(MasterRequest(100, Request("restart_process", (WEB,))))
+    cluster.handle_input(MasterRequest(100, command_for("restart_process", (WEB,))))
     assert cluster.run_for(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
 
 
@@ -168,7 +169,7 @@ def test_adopted_rule_options_do_not_prevent_the_restore_of_xml_rules(
 
 def test_backup_names_the_new_host_of_a_program_that_has_just_moved() -> None:
     cluster = rebuilt()
-    cluster.handle_input(MasterRequest(100, Request("move", (WEB,), address="gamma")))
+    cluster.handle_input(MasterRequest(100, command_for("move", (WEB,), address="gamma")))
     cluster.run_for(3)
     assert cluster.where(WEB) == ("gamma",)
     assert cluster.core.backups.make().last_hosts == ((WEB, "gamma"),)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.explain.dry_run import try_request
+from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule
+from tests.support.core.commands import command_for, preview
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, S
 from tests.support.messages import assert_mentions
@@ -32,9 +32,9 @@ def three_tiers() -> ManagedCluster:
     return cluster
 
 
-def one_at_a_time(cluster: ManagedCluster, action: RequestAction) -> list[str]:
+def one_at_a_time(cluster: ManagedCluster, action: str) -> list[str]:
     """Return the processes in the order of their commands, which a dry run must have predicted."""
-    predicted = try_request(cluster.core.view(), cluster.core.snapshot, Request(action)).commands
+    predicted = preview(cluster.core, command_for(action)).commands
     request = cluster.ask_master(action)
     for step, command in enumerate(predicted, 1):
         assert command.step == step
@@ -96,11 +96,14 @@ def add_late_application(cluster: ManagedCluster) -> list[str]:
 @pytest.mark.parametrize("has_patterns", [False, True])
 @pytest.mark.parametrize(
     "stop_all",
-    [Request("stop_all_applications"), Request("stop_process", ("shop:a",), is_for_all=True)],
+    [
+        command_for("stop_all_applications"),
+        command_for("stop_process", ("shop:a",), is_for_all=True),
+    ],
     ids=["in sequence", "as without a master"],
 )
 def test_stop_all_also_holds_for_an_application_that_is_reported_later(
-    stop_all: Request, has_patterns: bool
+    stop_all: Command, has_patterns: bool
 ) -> None:
     cluster = late_application(has_patterns=has_patterns)
     cluster.handle_input(MasterRequest(100, stop_all))
@@ -113,13 +116,13 @@ def test_stop_all_also_holds_for_an_application_that_is_reported_later(
 @pytest.mark.parametrize(
     "stop",
     [
-        Request("stop_application", ("shop",)),
-        Request("stop_process", ("shop:a",), is_for_application=True),
+        command_for("stop_application", ("shop",)),
+        command_for("stop_process", ("shop:a",), is_for_application=True),
     ],
     ids=["in sequence", "as without a master"],
 )
 def test_stop_of_an_application_also_holds_for_a_program_that_is_reported_later(
-    stop: Request,
+    stop: Command,
 ) -> None:
     cluster = ManagedCluster(dict.fromkeys(("shop:a", "shop:b"), ON_BETA), only={"shop:b": ()})
     cluster.run_for(2)
@@ -176,7 +179,7 @@ def pool() -> ManagedCluster:
 
 
 def start_any(cluster: ManagedCluster, number: int, pattern: str, *, wait: bool = True) -> None:
-    request = Request("start_any_process", pattern=pattern)
+    request = command_for("start_any_process", pattern=pattern)
     cluster.handle_input(MasterRequest(number, request, wait))
 
 

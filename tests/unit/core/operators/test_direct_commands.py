@@ -13,9 +13,10 @@ from supvisors.core.protocol.inputs import (
     MasterRequest,
     ProcessChanged,
 )
-from supvisors.core.protocol.messages import CallResult, Request
+from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import CompleteRequest, Output, RunLocal, SendCall
 from supvisors.domain.model import ProcessState as S
+from tests.support.core.commands import command_for
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, Stage, changed, of, stage
 from tests.support.core.taps import Tap
@@ -51,7 +52,7 @@ class TwoHosts:
         self, action: str, wait: bool, argument: str = ""
     ) -> tuple[list[RunLocal], list[SendCall]]:
         start = DirectCommand(9, ("shop:web",), argument, wait)
-        stop = MasterRequest(9, Request("stop_process", ("shop:web",)), wait)
+        stop = MasterRequest(9, command_for("stop_process", ("shop:web",)), wait)
         outputs = self.stage.handle_input(start if action == "start" else stop)
         return of(RunLocal, outputs), of(SendCall, outputs)
 
@@ -182,7 +183,7 @@ def test_stop_fails_if_the_master_does_not_confirm_the_intent() -> None:
     cluster.execute_all()
     cluster.elect("beta", 5)
     cluster.seconds(1)
-    cluster.handle_input(MasterRequest(50, Request("stop_process", ("shop:web",))))
+    cluster.handle_input(MasterRequest(50, command_for("stop_process", ("shop:web",))))
     cluster.mute.add("")  # drop the request to the master
     cluster.execute_all()
     assert cluster.response(50) is None

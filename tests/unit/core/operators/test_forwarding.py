@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
@@ -14,7 +15,7 @@ from supvisors.core.protocol.inputs import (
     MasterRequest,
     RemoteQuery,
 )
-from supvisors.core.protocol.messages import Call, CallResult, Request, Vote
+from supvisors.core.protocol.messages import Call, CallResult, Vote
 from supvisors.core.protocol.outputs import (
     CompleteRequest,
     PersistDesiredState,
@@ -22,10 +23,11 @@ from supvisors.core.protocol.outputs import (
     SendCallResult,
 )
 from supvisors.core.protocol.records import DesiredState
+from tests.support.core.commands import command_for
 from tests.support.core.stage import LOCAL, Stage, of, stage
 from tests.support.messages import assert_mentions
 
-START = Request("start_application", ("shop",))
+START = command_for("start_application", ("shop",))
 
 
 def follower() -> Stage:
@@ -50,7 +52,7 @@ def ask_master(cluster: Stage, *, wait: bool = True) -> str:
     cluster.handle_input(MasterRequest(7, START, wait))
     address, call = asked(cluster)
     assert (address, call.action, call.leader) == ("beta", "request", None)
-    assert call.request == replace(START, by="alpha#7")
+    assert call.request == msgspec.structs.replace(START, by="alpha#7")
     return call.call_id
 
 
@@ -115,11 +117,11 @@ def test_follower_rejects_a_forwarded_request() -> None:
 
 def test_disable_completes_only_after_it_is_saved_locally_and_by_the_master() -> None:
     cluster = follower()
-    cluster.handle_input(MasterRequest(7, Request("disable", ("shop:web",))))
+    cluster.handle_input(MasterRequest(7, command_for("disable", ("shop:web",))))
     (saved,) = of(PersistDesiredState, cluster.outputs)
     assert [(each.name, each.is_disabled) for each in saved.records] == [("shop:web", True)]
     address, call = asked(cluster)
-    assert (address, call.request) == ("beta", Request("disable", ("shop:web",), by="alpha#7"))
+    assert (address, call.request) == ("beta", command_for("disable", ("shop:web",), by="alpha#7"))
     assert of(CompleteRequest, cluster.outputs) == []
     cluster.handle_input(CallResultReceived("beta", CallResult(call.call_id)))
     assert of(CompleteRequest, cluster.outputs) == [CompleteRequest(7)]
@@ -131,7 +133,7 @@ def test_master_confirms_a_request_only_after_it_is_committed(is_saved: bool) ->
     for peer in cluster.peers.values():
         peer.saves = is_saved
     number = cluster.core._coordinator.heartbeats.next_number - 1
-    request = Request("disable", ("shop:web",))
+    request = command_for("disable", ("shop:web",))
     call = Call("c1", "request", "", "", None, "1", number, TIMEOUT_S, request=request)
     cluster.handle_input(CallReceived("beta", call))
     assert len(of(SendCallResult, cluster.outputs)) == is_saved

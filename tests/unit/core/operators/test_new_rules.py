@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ApplicationRule, ProcessRule
+from tests.support.core.commands import command_for
 from tests.support.core.executing import ExecutingCluster
 
 
@@ -16,7 +16,7 @@ def test_a_start_is_repeated_while_the_master_is_storing_new_rules() -> None:
     cluster.seconds(2)
     cluster.nodes["beta"].is_up = cluster.nodes["gamma"].is_up = False
     rules = RulesRecord(data="new", digest="new")
-    cluster.handle_input("alpha", MasterRequest(98, Request("apply_rules", rules=rules)))
+    cluster.handle_input("alpha", MasterRequest(98, command_for("apply_rules", rules=rules)))
 
-    cluster.handle_input("alpha", MasterRequest(99, Request("start_application", ("shop",))))
+    cluster.handle_input("alpha", MasterRequest(99, command_for("start_application", ("shop",))))
     assert [each.not_yet for each in cluster.responses("alpha") if each.request == 99] == [True]

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, SendCall
 from supvisors.domain.model import ApplicationState, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
@@ -90,7 +89,7 @@ def test_strategy_in_the_request_overrides_the_rules(cluster: ManagedCluster) ->
     assert other.execute_all() == ["start shop:db at alpha", "start shop:web at beta"]
 
 
-REJECTIONS: list[tuple[RequestAction, str, str, str]] = [
+REJECTIONS: list[tuple[str, str, str, str]] = [
     ("start_application", "shop", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:web", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:gone", "BAD_NAME", "no host has a process named"),
@@ -101,7 +100,7 @@ REJECTIONS: list[tuple[RequestAction, str, str, str]] = [
 
 @pytest.mark.parametrize(("action", "name", "fault", "text"), REJECTIONS)
 def test_impossible_request_is_rejected_with_a_fault(
-    action: RequestAction, name: str, fault: str, text: str
+    action: str, name: str, fault: str, text: str
 ) -> None:
     cluster = ManagedCluster(ranks(db=1, web=2, tool=0))
     cluster.execute_all()
@@ -246,7 +245,7 @@ def test_failed_stop_in_a_rolling_restart_leaves_no_other_program_down() -> None
 
 @pytest.mark.parametrize("action", ["rolling_restart", "restart_process"])
 def test_restart_continues_if_only_the_response_to_the_stop_was_lost(
-    action: RequestAction,
+    action: str,
 ) -> None:
     cluster = rolling()
     request = cluster.ask_master(action, "shop:w2")
@@ -295,7 +294,7 @@ def test_stopping_one_application_during_a_restart_or_drain_leaves_the_others_ru
         {name: ProcessRule(start_sequence=1) for name in ("office:mail", "shop:db")}
     )
     cluster.execute_all()
-    restart = cluster.ask_master(*words, k=2)
+    restart = cluster.ask_master(*words, k=2 if words[0] == "rolling_restart" else 0)
     stop = cluster.ask_master("stop_application", "shop")
     cluster.run_for(10)
     assert cluster.where("shop:db") == ()
@@ -477,7 +476,7 @@ def test_drain_also_moves_a_program_whose_start_is_still_pending() -> None:
     ],
 )
 def test_restart_fails_if_a_later_stop_overrides_it(
-    cluster: ManagedCluster, action: RequestAction, name: str
+    cluster: ManagedCluster, action: str, name: str
 ) -> None:
     """Regression test: the master received a stop 20 ms after the restart had begun."""
     request = cluster.ask_master(action, name)

@@ -152,7 +152,7 @@ def test_completed_init_job_is_not_rerun_by_the_next_master() -> None:
 
 
 def end(cluster: ManagedCluster, action: str) -> list[str]:
-    cluster.ask_master(action)  # type: ignore[arg-type]
+    cluster.ask_master(action)
     cluster.seconds(1)
     for peer in cluster.peers.values():
         peer.heartbeat = replace(peer.heartbeat, state=SupvisorsState[cluster.supvisors])

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.managed import ManagedCluster, ranks
@@ -41,7 +40,7 @@ def fault_and_text(cluster: ManagedCluster, request: int) -> tuple[str, str]:
     ],
 )
 def test_restart_or_drain_leaves_a_disabled_program_running_and_reports_it(
-    action: RequestAction, name: str, commands: list[str]
+    action: str, name: str, commands: list[str]
 ) -> None:
     cluster = shop("shop:db")
     request = cluster.ask_master(action, name)
@@ -54,7 +53,7 @@ def test_restart_or_drain_leaves_a_disabled_program_running_and_reports_it(
 
 @pytest.mark.parametrize("action", ["restart_process", "rolling_restart"])
 def test_restart_of_several_programs_skips_and_reports_the_disabled_one(
-    action: RequestAction,
+    action: str,
 ) -> None:
     cluster = shop("shop:db")
     request = cluster.ask_master(action, "shop:db", "shop:web")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import MasterRequest, ReportsChanged
 from supvisors.core.protocol.limits import NUMBER_MAX
-from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Assignment, DesiredState, slot_key
 from supvisors.domain.model import (
@@ -28,6 +28,7 @@ from supvisors.domain.runs import (
     ProgramReport,
     Run,
 )
+from tests.support.core.commands import command_for
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
@@ -127,15 +128,15 @@ def test_every_strategy_stops_only_the_copy_on_an_excluded_member(
 @pytest.mark.parametrize(
     ("wanted", "remaining"),
     [
-        (Request("keep", (DB,), address="alpha"), ["alpha"]),
-        (Request("conciliate", strategy="SENICIDE"), ["alpha"]),
-        (Request("stop_process", (DB,), address="member"), ["alpha"]),
-        (Request("stop_application", ("shop",)), []),
+        (command_for("keep", (DB,), address="alpha"), ["alpha"]),
+        (command_for("conciliate", strategy="SENICIDE"), ["alpha"]),
+        (command_for("stop_process", (DB,), address="member"), ["alpha"]),
+        (command_for("stop_application", ("shop",)), []),
     ],
     ids=lambda each: getattr(each, "action", ""),
 )
 def test_commands_stop_the_copy_on_an_excluded_member(
-    wanted: Request, remaining: list[str]
+    wanted: Command, remaining: list[str]
 ) -> None:
     cluster = star()
     cluster.report_states(DB, "member", S.STARTING, S.RUNNING)

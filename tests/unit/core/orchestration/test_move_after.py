@@ -222,9 +222,9 @@ def test_sum_begins_again_after_a_pause_or_the_stop_of_a_required_program(
 
     begin, end = ("pause", "resume") if excuse == "pause" else ("stop_process", "start_process")
     name = "shop" if excuse == "pause" else DB
-    shop.ask_master(begin, name)  # type: ignore[arg-type]
+    shop.ask_master(begin, name)
     shop.run_for(40)
-    shop.ask_master(end, name)  # type: ignore[arg-type]
+    shop.ask_master(end, name)
     shop.run_for(19)
     assert hosts_tried(shop) == ["beta"]
 

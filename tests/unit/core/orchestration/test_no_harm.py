@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.explain.dry_run import try_loss
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.core.view import Unready
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
@@ -39,7 +38,7 @@ def test_side_program_is_retried_in_place_and_only_degrades_its_application() ->
 def test_side_program_that_never_started_does_not_keep_a_local_restart_in_force(fault: str) -> None:
     shop = Shop("web redis worker", REQUIRED_WEB).started()
     shop.breaks("worker")
-    shop.ask_master("restart_application", "shop", strategy="LOCAL", address="beta")
+    shop.ask_master("restart_application", "shop", strategy="LOCAL")
     shop.run_for(10)
     (home,) = shop.where("shop:web")
 
@@ -313,9 +312,7 @@ def test_why_names_what_each_host_lacks_if_none_qualifies() -> None:
 
 @pytest.mark.parametrize("failover", ["together", "spread"])
 @pytest.mark.parametrize("action", ["stop_process", "restart_process"])
-def test_busy_worker_delays_neither_a_repair_nor_a_restart(
-    failover: str, action: RequestAction
-) -> None:
+def test_busy_worker_delays_neither_a_repair_nor_a_restart(failover: str, action: str) -> None:
     shop = Shop("web worker", sequenced(web=2), failover=failover).started()
     shop.busy = {"shop:worker"}
     shop.ask_master(action, "shop:worker")

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.explain.dry_run import try_loss, try_request
+from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.protocol.inputs import MasterRequest, Started
-from supvisors.core.protocol.messages import Request, RosterEntry
+from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.records import ClusterRecord
 from supvisors.domain.model import (
     ApplicationRule,
@@ -20,6 +20,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
+from tests.support.core.commands import command_for, preview
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.steps import failure_of
 from tests.support.messages import assert_mentions
@@ -114,7 +115,7 @@ def test_a_move_of_one_colocated_program_is_rejected_and_a_move_of_all_succeeds(
 def test_dry_runs_predict_that_a_colocated_application_moves_as_a_whole() -> None:
     cluster = running_shop()
     view = cluster.core.view()
-    drain = try_request(view, cluster.core.snapshot, Request("drain", ("beta",)))
+    drain = preview(cluster.core, command_for("drain", ("beta",)))
     loss = try_loss(view, cluster.core.snapshot, "beta")
     request = cluster.ask_master("drain", "beta")
     assert cluster.response(request) is None
@@ -144,7 +145,7 @@ def test_status_warns_about_an_application_that_a_manual_start_has_split() -> No
 
 def test_local_uses_the_member_whose_command_a_director_has_relayed() -> None:
     cluster = ManagedCluster(SHOP, {"shop": ApplicationRule(0)})
-    wanted = Request("start_application", ("shop",), "LOCAL", console="gamma")
+    wanted = command_for("start_application", ("shop",), strategy="LOCAL", console="gamma")
     cluster.handle_input(MasterRequest(99, wanted))
     assert cluster.run_for(2) == [f"start {DB} at gamma", f"start {WEB} at gamma"]
 

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.protocol.inputs import AgentLeaving, MasterRequest
-from supvisors.core.protocol.messages import HostLost, Request
+from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.outputs import (
     AppendRecord,
     CompleteRequest,
@@ -31,6 +31,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.runs import BY_COMMAND
 from supvisors.supervision.runs.conditions import Rejection
+from tests.support.core.commands import command_for
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, S
@@ -188,7 +189,7 @@ def test_follower_responds_to_a_start_only_after_the_last_record_of_the_request(
     cluster.report_states("shop:job", "gamma", S.EXITED)
     cluster.seconds(2)
     cluster.nodes["beta"].receives_table = False
-    request = Request("start_process", ("shop:job",), argument="--again")
+    request = command_for("start_process", ("shop:job",), argument="--again")
     cluster.handle_input("beta", MasterRequest(1, request))
     cluster.seconds(1)
     assert (cluster.where("shop:job"), cluster.responses("beta")) == (["gamma"], [])

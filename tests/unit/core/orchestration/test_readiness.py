@@ -6,9 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.explain.dry_run import try_request
 from supvisors.core.protocol.inputs import DirectCommand
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.domain.model import (
     Check,
@@ -19,6 +17,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
+from tests.support.core.commands import command_for, preview
 from tests.support.core.readiness import REASON, checked, started
 from tests.support.messages import assert_mentions
 
@@ -42,7 +41,7 @@ def test_why_and_plans_name_the_check_that_a_start_sequence_waits_for() -> None:
 
 @pytest.mark.parametrize("action", ["stop_process", "restart_process", "rolling_restart"])
 def test_rolling_restart_stays_ended_after_a_command_for_the_late_program(
-    action: RequestAction,
+    action: str,
 ) -> None:
     cluster = started(db=DB, web=WEB)
     checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
@@ -101,9 +100,7 @@ def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> 
 
 @pytest.mark.parametrize("outcome", [CheckOutcome.PASSED, CheckOutcome.LATE])
 @pytest.mark.parametrize("action", ["start_process", "restart_process", None])
-def test_start_waits_for_the_result_of_the_check(
-    action: RequestAction | None, outcome: CheckOutcome
-) -> None:
+def test_start_waits_for_the_result_of_the_check(action: str | None, outcome: CheckOutcome) -> None:
     cluster = started(db=replace(DB, start_sequence=0, addresses=("beta", "gamma")))
     if action is None:
         cluster.handle_input("beta", DirectCommand(1, ("shop:db",)))
@@ -164,7 +161,7 @@ def test_master_does_not_interfere_with_a_liveness_restart() -> None:
 def test_dry_run_assumes_that_a_pending_check_passes() -> None:
     cluster = started(db=DB, web=replace(WEB, start_sequence=0))
     core = cluster.nodes["alpha"].core
-    outcome = try_request(core.view(), core.snapshot, Request("start_process", ("shop:web",)))
+    outcome = preview(core, command_for("start_process", ("shop:web",)))
     assert [(each.action, each.namespec) for each in outcome.commands] == [("start", "shop:web")]
     assert outcome.problems == ()
 

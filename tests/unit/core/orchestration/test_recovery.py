@@ -11,7 +11,6 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
@@ -163,7 +162,7 @@ def test_service_moves_when_its_end_in_a_shutdown_is_reported() -> None:
 @pytest.mark.parametrize("distribution", [Distribution.ALL_INSTANCES, Distribution.SINGLE_INSTANCE])
 @pytest.mark.parametrize("action", ["drain", "move"])
 def test_operator_moves_a_program_off_a_host_that_is_shut_down(
-    action: RequestAction, distribution: Distribution
+    action: str, distribution: Distribution
 ) -> None:
     application = ApplicationRule(1, distribution=distribution)
     cluster = ManagedCluster({WEB: CONTINUE}, {"shop": application})

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import ApplicationRule, ProcessRule
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.fixed_rules import FixedRules
@@ -17,9 +16,7 @@ WEB = "shop:web"
 @pytest.mark.parametrize(
     "action", ["restart_application", "restart_process", "rolling_restart", "start_process", "move"]
 )
-def test_finished_command_is_not_repeated_without_the_rule(
-    action: RequestAction, single: bool
-) -> None:
+def test_finished_command_is_not_repeated_without_the_rule(action: str, single: bool) -> None:
     rule = ProcessRule(start_sequence=1, single=single, addresses=("alpha", "beta"))
     cluster = ManagedCluster({WEB: rule}, peers=("beta", "gamma", "delta"))
     cluster.run_for(1)

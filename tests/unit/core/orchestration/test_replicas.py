@@ -233,7 +233,7 @@ def test_start_command_starts_only_the_missing_replicas(action: str) -> None:
     stop_at(cluster, LOCAL)
     stop_at(cluster, "beta")
     name = "e" if action == "start_application" else E
-    request = cluster.ask_master(action, name)  # type: ignore[arg-type]
+    request = cluster.ask_master(action, name)
     assert cluster.execute_all() == ["start e:e at alpha", "start e:e at beta"]
     assert cluster.response(request) == CompleteRequest(request)
     stop_at(cluster, "beta")
@@ -291,7 +291,7 @@ def test_restart_affects_only_the_replicas_that_were_running() -> None:
     cluster.ask_master("drain", "beta")
     stop_at(cluster, "gamma")
     for action, name in (("restart_process", E), ("restart_application", "e")):
-        request = cluster.ask_master(action, name)  # type: ignore[arg-type]
+        request = cluster.ask_master(action, name)
         places = ("alpha", "beta")
         assert cluster.execute_all() == [
             f"{v} e:e at {place}" for v in ("stop", "start") for place in places

@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.explain.dry_run import try_loss, try_request
-from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.reconciler.model import State
 from supvisors.domain.model import (
     ApplicationRule,
@@ -17,6 +16,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from tests.support.core.commands import command_for, preview
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
@@ -134,9 +134,7 @@ def test_unmanaged_entry_blocks_its_dependent_and_no_other_application(entry: st
         ("move", "shop:web", "gamma"),
     ],
 )
-def test_rejects_a_restart_whose_entry_is_stopped(
-    action: RequestAction, name: str, address: str
-) -> None:
+def test_rejects_a_restart_whose_entry_is_stopped(action: str, name: str, address: str) -> None:
     cluster = shop_and_store()
     cluster.ask_master("stop_application", "store")
     assert cluster.run_for(1) == ["stop store:db at beta"]
@@ -153,12 +151,12 @@ def test_rejects_a_restart_whose_entry_is_stopped(
 @pytest.mark.parametrize("action", ["stop_all_applications", "shutdown"])
 @pytest.mark.parametrize("dependent", ["shop:web", "yard:web"])
 def test_dependent_application_stops_first_if_the_stop_sequences_are_equal(
-    action: RequestAction, dependent: str
+    action: str, dependent: str
 ) -> None:
     cluster = ManagedCluster({dependent: service("store:db"), "store:db": service()})
     cluster.run_for(2)
-    request = Request("stop_all_applications")
-    planned = try_request(cluster.core.view(), cluster.core.snapshot, request).commands
+    request = command_for("stop_all_applications")
+    planned = preview(cluster.core, request).commands
     assert [(each.step, each.namespec) for each in planned] == [(1, dependent), (2, "store:db")]
     cluster.ask_master(action)
     assert cluster.pending() == [f"stop {dependent} at beta"]
@@ -188,8 +186,8 @@ def test_accepts_a_start_that_also_starts_the_entry() -> None:
     assert rejected is not None
     assert rejected.fault == "FAILED"
     order = ["shop:db", "shop:app", "shop:log"]
-    request = Request("start_application", ("shop",))
-    planned = try_request(cluster.core.view(), cluster.core.snapshot, request).commands
+    request = command_for("start_application", ("shop",))
+    planned = preview(cluster.core, request).commands
     assert [each.namespec for each in planned] == order
     accepted = cluster.ask_master("start_application", "shop")
     assert cluster.run_for(1) == [f"start {name} at beta" for name in order]

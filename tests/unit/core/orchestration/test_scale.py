@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.explain.health import assess_health
-from supvisors.core.protocol.messages import RequestAction
 from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import (
     ApplicationRule,
@@ -111,7 +110,7 @@ def test_replica_for_which_no_host_is_left_is_a_failure_only_until_it_is_scaled_
     ],
 )
 def test_a_count_given_while_stopped_applies_to_the_next_start(
-    action: RequestAction, names: list[str]
+    action: str, names: list[str]
 ) -> None:
     cluster = shop()
     succeed(cluster, "stop_application", "shop")

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.explain.dry_run import try_request
 from supvisors.core.explain.health import assess_health, group_problems
-from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
 from supvisors.rules import parse_rules
+from tests.support.core.commands import command_for, preview
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import history_codes
 from tests.support.messages import assert_mentions
@@ -95,7 +94,7 @@ def test_a_lost_run_is_not_repeated_and_the_next_follows_the_home(cluster: Manag
 )
 @pytest.mark.slow
 def test_a_job_resumes_at_its_next_time_after_a_long_stop_or_disable(
-    cluster: ManagedCluster, suspend: RequestAction, resume: RequestAction, name: str, pause_s: int
+    cluster: ManagedCluster, suspend: str, resume: str, name: str, pause_s: int
 ) -> None:
     cluster.ask_master(suspend, name)
     assert START not in cluster.run_for(pause_s)
@@ -112,7 +111,7 @@ def assert_succeeded(cluster: ManagedCluster, request: int) -> None:
     assert not response.fault, response.text
 
 
-def succeed(cluster: ManagedCluster, action: RequestAction, name: str) -> list[str]:
+def succeed(cluster: ManagedCluster, action: str, name: str) -> list[str]:
     request = cluster.ask_master(action, name)
     commands = cluster.run_for(4)
     assert_succeeded(cluster, request)
@@ -213,7 +212,7 @@ def test_warns_while_a_run_continues_past_the_next_due_time(cluster: ManagedClus
     ],
 )
 def test_the_due_times_of_a_short_stop_are_made_up_by_one_run(
-    cluster: ManagedCluster, stop: tuple[RequestAction, str], start: tuple[RequestAction, str]
+    cluster: ManagedCluster, stop: tuple[str, str], start: tuple[str, str]
 ) -> None:
     cluster.ask_master(*stop)
     assert START not in cluster.run_for(130)
@@ -329,7 +328,7 @@ def test_only_the_crash_of_a_working_program_ends_the_wait_of_a_drain(expected_m
 
 def test_the_preview_of_a_drain_shows_the_move_after_the_job(cluster: ManagedCluster) -> None:
     cluster.run_for(60)
-    plan = try_request(cluster.core.view(), cluster.core.snapshot, Request("drain", ("beta",)))
+    plan = preview(cluster.core, command_for("drain", ("beta",)))
     assert [f"{each.action} {each.namespec} at {each.address}" for each in plan.commands] == MOVE
     assert not plan.down
 

@@ -8,8 +8,7 @@ from itertools import product
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
-from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
@@ -19,6 +18,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
+from tests.support.core.commands import command_for, preview
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.steps import failure_of, succeed
@@ -47,7 +47,7 @@ def test_less_loaded_spreads_a_start_and_a_failover_as_the_dry_runs_predict() ->
     cluster = ManagedCluster(rules, {"shop": ApplicationRule()}, policy=LESS_LOADED, plain=["a:b"])
     cluster.report_states("a:b", "alpha", S.STARTING, S.RUNNING)  # it is not managed
     core = cluster.core
-    start = try_request(core.view(), core.snapshot, Request("start_application", ("shop",)))
+    start = preview(core, command_for("start_application", ("shop",)))
     cluster.ask_master("start_application", "shop")
     assert cluster.run_for(2) == predicted(start)
     assert [cluster.where(name) for name in rules] == [("alpha",), ("beta",), ("gamma",)] * 2
@@ -85,7 +85,7 @@ def test_lost_program_waits_for_a_free_machine_and_leaves_its_partner_alone(stra
 
 @pytest.mark.parametrize("action", ["restart_process", "rolling_restart", "restart_application"])
 def test_waiting_program_gets_its_partners_machine_after_a_stop_but_not_in_a_restart(
-    action: RequestAction,
+    action: str,
 ) -> None:
     cluster = running_pair()
     cluster.lose("beta")

@@ -12,7 +12,7 @@ from __future__ import annotations
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.deployment.deployments import Deployments
-from supvisors.core.protocol.messages import Request
+from supvisors.core.operators.commands.update import AdoptUpdate
 from supvisors.core.protocol.records import ReleaseMark
 
 
@@ -23,7 +23,7 @@ class DeploymentHandover:
         self._coordinator = coordinator
         self._table = coordinator.table
         self._deployments = deployments
-        self._latest: Request | None = None
+        self._latest: AdoptUpdate | None = None
 
     def follow_table(self) -> None:
         """Copy the table's latest deployment, unless the table has just lost a later one."""
@@ -35,8 +35,7 @@ class DeploymentHandover:
             return
 
         marks = (each for each in self._table.stored.values() if isinstance(each, ReleaseMark))
-        self._latest = Request(
-            "adopt_deployment",
+        self._latest = AdoptUpdate(
             deployment=stored[-1].deployment,
             steps=tuple(stored[-1].steps.values()),
             marks=tuple(marks),
@@ -49,7 +48,7 @@ class DeploymentHandover:
 
         master = self._coordinator.leadership.master
         if self._table.is_writable:
-            self._deployments.adopt(self._latest)
+            self._deployments.adopt(self._latest.deployment, self._latest.steps, self._latest.marks)
         elif master is not None and not self._coordinator.leadership.leads:
             calls = self._coordinator.calls
             calls.call(master, "request", "", "", ignore_result, request=self._latest)
@@ -58,7 +57,6 @@ class DeploymentHandover:
         if self._latest is None:
             return False
 
-        assert self._latest.deployment is not None
         return self._coordinator.has_missed_commit(
             own_timestamp=self._latest.deployment.timestamp,
             table_timestamp=self._deployments.latest_timestamp,

@@ -1,0 +1,146 @@
+"""`drain` and `undrain`: move the managed programs off a host, and allow them there again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from supvisors.core.explain import texts
+from supvisors.core.explain.pauses import release_hint
+from supvisors.core.operators.command import (
+    DesiredCommand,
+    MasterlessCommand,
+    Records,
+)
+from supvisors.core.operators.components import Components
+from supvisors.core.operators.program_wait import ProgramWait, runs_on
+from supvisors.core.operators.waiting import Wait
+from supvisors.core.protocol.limits import Name
+from supvisors.core.protocol.records import (
+    Cause,
+    CauseKind,
+    DesiredState,
+)
+from supvisors.core.reconciler.model import (
+    Reason,
+    Slot,
+    SlotOutcome,
+    State,
+)
+from supvisors.core.reconciler.pauses import unreachable_unfenced_host
+from supvisors.domain.model import (
+    application_of,
+)
+
+
+class Drain(DesiredCommand, frozen=True, tag="drain"):
+    """Moves the programs of a host elsewhere, and starts no more on it."""
+
+    names: tuple[Name]
+
+    kind = CauseKind.DRAIN
+
+    def cause(self, timestamp: int) -> Cause:
+        return replace(super().cause(timestamp), address=self.names[0])
+
+    def records(self, core: Components, cause: Cause) -> Records:
+        yield DesiredState("", cause.address, stop=cause)
+
+    def wait(self, core: Components) -> Wait:
+        return _DrainWait(core, self)
+
+    def why_skipped(self, slot: Slot) -> str:
+        is_there = any(run.address in self.names for run in slot.live_runs)
+        return texts.left_running(slot, is_drain=True) if is_there else ""
+
+
+class Undrain(MasterlessCommand, frozen=True, tag="undrain"):
+    """Ends the drain of a host. Nothing moves back."""
+
+    names: tuple[Name]
+
+    kind = CauseKind.UNDRAIN
+
+    def cause(self, timestamp: int) -> Cause:
+        return replace(super().cause(timestamp), address=self.names[0])
+
+    def records(self, core: Components, cause: Cause) -> Records:
+        yield DesiredState("", cause.address, start=cause)
+
+
+class _DrainWait(ProgramWait):
+    replaces_in_turn = ends_runs = True
+
+    def __init__(self, core: Components, command: Drain) -> None:
+        super().__init__(core, command)
+        (self._drained,) = command.names
+
+        # By the time of the master's reply, an application may have left the host already.
+        names = {
+            application_of(each.slot.namespec)
+            for each in core.control_loop.of_host(self._drained)
+            if self._may_run_there(each) or each.status.reason is Reason.HOST_SHUT_DOWN
+        }
+        self._applications = sorted(filter(core.slots.is_managed, names))
+
+    def outcomes(self) -> Iterator[SlotOutcome]:
+        for name in self._applications:
+            for each in self.core.control_loop.of_application(name):
+                is_leaving = self._awaits_first_attempt_elsewhere(each)
+                if is_leaving or self.is_cause_of(each) or self._may_run_there(each):
+                    yield each
+
+    def has_arrived(self, outcomes: Sequence[SlotOutcome]) -> bool:
+        return self.core.desired.get("", self._drained).timestamp >= self.timestamp
+
+    def is_final(self, outcome: SlotOutcome) -> bool:
+        # A duplicate may still be stopping.
+        if outcome.status.state is State.READY:
+            ending = (each for each in outcome.slot.live_runs if not each.is_active)
+            return not any(map(self.core.is_reachable, ending))
+
+        # A program that has failed, on the drained host or on another, may well work on the next.
+        if self._awaits_first_attempt_elsewhere(outcome) or self.is_trying_next_host(outcome):
+            return False
+        return super().is_final(outcome)
+
+    def wanted_replacement(self, outcome: SlotOutcome) -> bool:
+        # A pending rolling restart hides the drain as the cause of a program's status.
+        return runs_on(outcome, self._drained) or self.is_cause_of(outcome)
+
+    def obstacle(self, outcome: SlotOutcome) -> str:
+        slot = outcome.slot
+
+        # It should have moved, but is disabled or a replica.
+        if left := texts.left_running(slot, is_drain=True):
+            return left
+
+        # Its host was lost during a pause, so the drain cannot start it elsewhere.
+        if host := unreachable_unfenced_host(self.core.cluster, slot):
+            return (
+                f"{application_of(slot.namespec)} may still be running on {host}, which cannot be "
+                f"reached. Hint: {release_hint(slot)}"
+            )
+        return ""
+
+    def problems(self, outcomes: Sequence[SlotOutcome]) -> list[str]:
+        returned = texts.after_failed_drain([each.slot for each in outcomes], self._drained)
+        problems = super().problems(outcomes)
+        return [returned, *problems] if returned else problems
+
+    def failure(self, problems: Sequence[str]) -> str:
+        headline = f"{self._drained} is drained, but not everything has moved"
+        return super().failure([headline, *problems])
+
+    def _may_run_there(self, outcome: SlotOutcome) -> bool:
+        is_held = unreachable_unfenced_host(self.core.cluster, outcome.slot) == self._drained
+        return is_held or runs_on(outcome, self._drained)
+
+    def _awaits_first_attempt_elsewhere(self, outcome: SlotOutcome) -> bool:
+        """Return whether a program that was retried in place is being tried on its next host."""
+        run = outcome.slot.run
+        if run is None or outcome.slot.replica:
+            return False
+        if outcome.status.reason is Reason.BACK_OFF:
+            return run.address == self._drained
+        return outcome.status.reason is Reason.RETRYING and run.previous_address == self._drained
