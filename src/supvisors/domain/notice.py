@@ -102,11 +102,12 @@ def without_hint(text: str) -> str:
     return text.partition(_BEFORE_HINT)[0]
 
 
-def format_duration(seconds: float) -> str:
+def format_duration(seconds: float, *, rounds_down: bool = False) -> str:
     """Format a duration in a suitable unit, such as "5 min"."""
     lasted_s = max(0.0, seconds)
     unit_s, unit = next((unit_s, unit) for least_s, unit_s, unit in _UNITS if lasted_s >= least_s)
-    return f"{lasted_s / unit_s:.0f} {unit}"
+    count = lasted_s // unit_s if rounds_down else lasted_s / unit_s
+    return f"{count:.0f} {unit}"
 
 
 def with_details(text: str, details: str) -> str:

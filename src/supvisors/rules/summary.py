@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.domain.model import ApplicationRule, CheckKind, ProcessRule
+from supvisors.domain.name_lists import abridged, in_words
 from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import FENCE_MARGIN, ProgramKind, StartMode
 from supvisors.domain.sections import StartModes
@@ -196,7 +197,5 @@ def _describe_colocated(name: str, programs: Mapping[str, ProcessRule]) -> str:
 
 
 def _listed(names: Sequence[str], conjunction: str) -> str:
-    if len(names) > NAMES_MAX:
-        names = [*names[: NAMES_MAX - 1], f"{len(names) - NAMES_MAX + 1} more"]
-    *first, last = names
-    return f"{', '.join(first)} {conjunction} {last}" if first else last
+    shown = abridged(names, NAMES_MAX - 1) if len(names) > NAMES_MAX else names
+    return in_words(shown, conjunction)

@@ -22,6 +22,7 @@ from supvisors.domain.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
+from supvisors.domain.name_lists import in_words
 from supvisors.domain.patterns import PatternError, compile_pattern
 from supvisors.domain.runs import SELF_FENCE_MAX_S
 from supvisors.domain.schedule import next_due_s
@@ -92,7 +93,7 @@ def _one_of(words: dict[str, Any], example: str, synonyms: Mapping[str, str] = {
             raise ValueError("not an allowed value")
         return words[text]
 
-    return OptionKind(read, f"{', '.join(list(words)[:-1])} or {list(words)[-1]}", example)
+    return OptionKind(read, in_words(list(words), "or"), example)
 
 
 def _member_of(strategies: type[StrEnum], example: StrEnum) -> OptionKind:

@@ -30,6 +30,7 @@ from supvisors.core.rulebook import RuleBook
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.tasks import read_in_thread
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
 from supvisors.domain.sections import GroupSections, StartModes, written_values
@@ -455,11 +456,10 @@ class RulesSource:
             return
         unknown = sorted(self._active().host_names.difference(self._host_names()))
         if unknown:
-            more = f" and {len(unknown) - 10} more" if len(unknown) > 10 else ""
             yield Notice(
                 "rules_host_unknown",
                 "the rules name hosts that have not joined the cluster: "
-                f"{', '.join(unknown[:10])}{more}",
+                + first_names(unknown, 10),
                 "start these hosts, or correct the names and run 'supvisors rules apply FILE'",
             )
 

@@ -14,6 +14,7 @@ from typing import Final, Generic, TypeVar
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.name_lists import first_names
 from supvisors.text.plain_text import printable
 from supvisors.text.unknown_names import unknown_name
 
@@ -108,8 +109,7 @@ def grouped(keys: Mapping[str, _Key]) -> dict[_Key, list[str]]:
 
 def names(hosts: Sequence[str]) -> str:
     """Join host names with commas, abbreviating after `NAMES_MAX` names."""
-    more = len(hosts) - NAMES_MAX
-    return ", ".join(hosts[:NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
+    return first_names(hosts, NAMES_MAX)
 
 
 def print_grouped(lines: Mapping[str, Iterable[str]]) -> None:

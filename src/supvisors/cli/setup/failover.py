@@ -22,6 +22,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     is_label,
 )
+from supvisors.domain.name_lists import first_names
 from supvisors.plugin.config.config_hook import SECTION
 from supvisors.rules import ClusterRules
 from supvisors.rules.cluster_rules import ManagedApplication
@@ -72,9 +73,7 @@ class _Cause:
     is_certain: bool = True
 
     def describe(self, namespecs: Sequence[str]) -> str:
-        names = ", ".join(namespecs[:_NAMES_SHOWN_MAX])
-        if len(namespecs) > _NAMES_SHOWN_MAX:
-            names += f" and {len(namespecs) - _NAMES_SHOWN_MAX} more"
+        names = first_names(namespecs, _NAMES_SHOWN_MAX)
         likelihood = "would" if self.is_certain else "might"
         return f"{names} {likelihood} not fail over, because {self.problem}"
 

@@ -14,6 +14,7 @@ from typing import Final
 from rich.cells import cell_len, chop_cells, set_cell_size
 
 from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
+from supvisors.domain.notice import format_duration
 from supvisors.text.plain_text import printable
 
 #: A text and its Rich style.
@@ -36,7 +37,7 @@ _LEVELS: Final = {
     "Degraded": ("▲", BUSY),
     "Down": _FAILED,
 }
-_UNITS_S: Final = (("d", 86_400), ("h", 3_600), ("min", 60))
+_DAY_S: Final = 86_400
 _NUMBER: Final = re.compile(r"[0-9]+")
 
 
@@ -119,16 +120,13 @@ def size_text(size_bytes: float) -> str:
 
 
 def age_text(age_s: float) -> str:
-    """Format a duration in a single unit, such as `5 min`."""
-    for unit, unit_s in _UNITS_S:
-        if age_s >= 2 * unit_s:
-            return f"{age_s // unit_s:.0f} {unit}"
-    return f"{max(0, int(age_s))} s"
+    """Format an age for a narrow column, such as `5 min` or `3 d`."""
+    return format_duration(age_s, rounds_down=True).replace("days", "d")
 
 
 def time_text(date_ms: int) -> str:
     """Format POSIX milliseconds as the local time, or as the date if over a day has passed."""
-    is_old = time.time() - date_ms / 1000 > _UNITS_S[0][1]
+    is_old = time.time() - date_ms / 1000 > _DAY_S
     return time.strftime("%b %d" if is_old else "%H:%M:%S", time.localtime(date_ms // 1000))
 
 

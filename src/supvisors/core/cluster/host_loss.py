@@ -27,6 +27,7 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember_loss
 from supvisors.core.state.process import Process
 from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
+from supvisors.domain.name_lists import abridged
 from supvisors.domain.runs import BY_NOTHING
 
 #: The maximum number of processes in the log entry about a lost host.
@@ -378,8 +379,7 @@ class HostLosses:
 def _present_names(lost: HostLost) -> str:
     """Return the names of the processes that were active on a lost host, for the log."""
     names = [info.namespec for info in lost.processes if info.state in PRESENT_STATES]
-    more = [f"{len(names) - NAMES_MAX} more"] if len(names) > NAMES_MAX else []
-    return ", ".join([*names[:NAMES_MAX], *more]) or "nothing"
+    return ", ".join(abridged(names, NAMES_MAX)) or "nothing"
 
 
 def _has_newer_heartbeat(peer: Address, lost: HostLost) -> bool:

@@ -19,6 +19,7 @@ from supvisors.core.state.address import SETTLED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
 from supvisors.domain.model import AddressState
+from supvisors.domain.name_lists import abridged
 from supvisors.domain.notice import Notice
 
 #: When two masters meet: the ticks for counting their followers, and for deciding which one stays.
@@ -397,9 +398,7 @@ class Leadership:
             if each.state not in SETTLED_STATES
             if not core or each.name in core or each.is_followed
         ]
-        if len(awaited) > NAMES_MAX:
-            awaited[NAMES_MAX:] = [f"{len(awaited) - NAMES_MAX} more"]
-        return awaited
+        return abridged(awaited, NAMES_MAX)
 
     def why_cut_off(self, master: str) -> Notice:
         """Return a message for operators about a master that only the other hosts can reach."""
