@@ -50,10 +50,10 @@ from supvisors.core.protocol.inputs import (
     ProbeReport,
 )
 from supvisors.core.protocol.messages import Digests, HostSets
-from supvisors.daemon.atomic_file import write_file
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.daemon.receive_guard import ReceiveGuard, reserve_timer_signal
+from supvisors.files.writing import write_file
 from supvisors.formats.versions import WRITER_FILE, later_writer, own_writer_record
 from supvisors.rules.self_fence import auto_s
 from supvisors.storage.saved_records import SavedRecords

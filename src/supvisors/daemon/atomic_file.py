@@ -1,22 +1,16 @@
-"""Writes files atomically and durably.
-
-After a kill, a full disk or a power failure, the file has either its old or its complete new
-content. The data is first written to `.NAME.new`. If that file is left behind, the next write
-removes it.
-"""
+"""Creates private directories, and sets damaged files aside."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 
+from supvisors.files.writing import sync_directory
+from supvisors.files.writing import write_file as write_file
 from supvisors.supervision.state_dir import SYSTEM_DIRECTORY
 
-PRIVATE_FILE = 0o600
 PRIVATE_DIRECTORY = 0o700
 DAMAGED_SUFFIX = ".damaged"
-
-_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 
 
 def make_directory(path: str) -> None:
@@ -37,52 +31,6 @@ def make_directory(path: str) -> None:
         os.mkdir(path, PRIVATE_DIRECTORY)
 
 
-def write_file(path: str, data: bytes, *, replace: bool = True) -> None:
-    """Atomically write `data` to `path`, readable only by its owner.
-
-    The parent directory is opened once, so replacing it during the call cannot redirect the write.
-
-    Args:
-        replace: whether an existing file may be replaced.
-
-    Raises:
-        FileExistsError: the file exists and `replace` is false.
-        OSError: the file cannot be written. It is never left partly written.
-    """
-    directory, name = os.path.split(path)
-    temporary = f".{name}.new"
-    directory_fd = os.open(directory, _DIRECTORY)
-    try:
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(temporary, dir_fd=directory_fd)
-        try:
-            _write_and_sync(temporary, data, directory_fd)
-            if replace:
-                os.replace(temporary, name, src_dir_fd=directory_fd, dst_dir_fd=directory_fd)
-            else:
-                os.link(
-                    temporary,
-                    name,
-                    src_dir_fd=directory_fd,
-                    dst_dir_fd=directory_fd,
-                    follow_symlinks=False,
-                )
-        finally:
-            with contextlib.suppress(OSError):
-                os.unlink(temporary, dir_fd=directory_fd)
-        os.fsync(directory_fd)
-    finally:
-        os.close(directory_fd)
-
-
-def _write_and_sync(name: str, data: bytes, directory_fd: int) -> None:
-    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-    with open(os.open(name, flags, PRIVATE_FILE, dir_fd=directory_fd), "wb") as stream:
-        stream.write(data)
-        stream.flush()
-        os.fsync(stream.fileno())
-
-
 def set_aside(path: str) -> str:
     """Rename a file that cannot be read to `NAME.damaged`, and return its new name.
 
@@ -101,12 +49,3 @@ def set_aside(path: str) -> str:
     os.rename(path, target)
     sync_directory(os.path.dirname(path))
     return os.path.basename(target)
-
-
-def sync_directory(path: str) -> None:
-    """Flush a directory's entries to disk, so that a rename survives a power failure."""
-    fd = os.open(path, _DIRECTORY)
-    try:
-        os.fsync(fd)
-    finally:
-        os.close(fd)

@@ -50,9 +50,9 @@ def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exp
     for component in _components(path):
         info = os.lstat(component)
         if info.st_uid not in trusted:
-            owner = f"-R {_name_of(max(users, default=0))}" if component == last else "root"
+            owner = f"-R {user_name(max(users, default=0))}" if component == last else "root"
             hint = f"Run 'chown {owner} {component}', or choose another directory"
-            return Exposure(component, f"it is owned by {_name_of(info.st_uid)}", hint)
+            return Exposure(component, f"it is owned by {user_name(info.st_uid)}", hint)
         if not stat.S_ISDIR(info.st_mode) or (info.st_mode & stat.S_ISVTX and component != last):
             continue
         mode = f"(mode {stat.S_IMODE(info.st_mode):04o})"
@@ -104,7 +104,13 @@ def _members(group: int) -> set[int]:
     return members | {user.pw_uid for user in pwd.getpwall() if user.pw_name in names}
 
 
-def _name_of(user: int) -> str:
+def account(user: str) -> pwd.struct_passwd:
+    """Look up a user by name or by number; raise KeyError if there is none."""
+    return pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
+
+
+def user_name(user: int) -> str:
+    """Return the name of a user, or the number if it has no account."""
     try:
         return pwd.getpwuid(user).pw_name
     except KeyError:

@@ -17,8 +17,8 @@ from typing import Final
 import zmq
 from zmq.utils import z85
 
-from supvisors.daemon.atomic_file import write_file
 from supvisors.files.reading import opened
+from supvisors.files.writing import write_file
 
 #: The most that is read from a key file. A key with surrounding whitespace is far shorter.
 FILE_BYTES_MAX: Final = 1000

@@ -10,7 +10,7 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from supvisors.daemon.atomic_file import sync_directory, write_file
+from supvisors.files.writing import sync_directory, write_file
 from supvisors.keys.pairs import WRITE, as_keys_error, new_pair, public_of, read_secret
 from supvisors.keys.store import KeyStore
 

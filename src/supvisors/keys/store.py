@@ -25,8 +25,9 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
+from supvisors.daemon.atomic_file import make_directory
 from supvisors.files.reading import opened
+from supvisors.files.writing import sync_directory, write_file
 from supvisors.keys.pairs import (
     ACCESS,
     FILE_BYTES_MAX,

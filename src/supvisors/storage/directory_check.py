@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from supvisors.config import ConfigProblem, Settings, Where, leaves_loopback
-from supvisors.files.exposure import exposed
+from supvisors.files.exposure import account, exposed, user_name
 from supvisors.keys import Keys, KeysError, KeyStore
 
 OPTION = "state_dir"
@@ -167,7 +167,7 @@ def _write_access_problems(settings: Settings, path: str) -> Iterator[tuple[str,
     while not os.path.lexists(nearest) and nearest != os.path.dirname(nearest):
         nearest = os.path.dirname(nearest)
     user = _user(settings)
-    name = user.pw_name if user else _own_name()
+    name = user.pw_name if user else user_name(os.geteuid())
     if not os.path.isdir(nearest):
         problem = f"{nearest} is not a directory"
         hint = "Set the path of a directory"
@@ -190,9 +190,7 @@ def _user(settings: Settings) -> pwd.struct_passwd | None:
     if settings.user is None:
         return None
     try:
-        if settings.user.isdigit():
-            return pwd.getpwuid(int(settings.user))
-        return pwd.getpwnam(settings.user)
+        return account(settings.user)
     except KeyError:
         return None
 
@@ -205,13 +203,6 @@ def _agent_uid(settings: Settings, path: str) -> int:
         return os.stat(path).st_uid
     except OSError:
         return os.geteuid()
-
-
-def _own_name() -> str:
-    try:
-        return pwd.getpwuid(os.geteuid()).pw_name
-    except KeyError:
-        return str(os.geteuid())
 
 
 def _may_write(path: str, user: pwd.struct_passwd | None) -> bool:

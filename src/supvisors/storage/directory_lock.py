@@ -13,8 +13,8 @@ import os
 import threading
 from typing import Final
 
-from supvisors.daemon.atomic_file import PRIVATE_FILE, write_file
 from supvisors.domain.notice import Notice, as_hint
+from supvisors.files.writing import PRIVATE_FILE, write_file
 from supvisors.supervision.instance import OWNER_NAME, Instance, owner_of
 from supvisors.supervision.state_dir import SEPARATE_DIRECTORIES, other_owner
 

@@ -22,11 +22,12 @@ from supvisors.core.protocol.messages import (
     RosterEntry,
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
-from supvisors.daemon.atomic_file import make_directory, set_aside, write_file
+from supvisors.daemon.atomic_file import make_directory, set_aside
 from supvisors.domain.model import AlarmStatus
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions
 from supvisors.files.reading import UnreadableFileError, read_whole
+from supvisors.files.writing import write_file
 from supvisors.formats.versions import NewerFormatError, check_format
 
 Record = TypeVar(

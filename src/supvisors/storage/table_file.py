@@ -22,10 +22,11 @@ from typing import Final
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.messages import Batch, SavedTable
 from supvisors.core.protocol.records import Key, TableRecord, apply_records
-from supvisors.daemon.atomic_file import DAMAGED_SUFFIX, make_directory, set_aside, write_file
+from supvisors.daemon.atomic_file import DAMAGED_SUFFIX, make_directory, set_aside
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.files.reading import read_whole
+from supvisors.files.writing import write_file
 from supvisors.formats.versions import FORMAT, NewerFormatError, check_format
 from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
 

@@ -18,8 +18,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
+from supvisors.daemon.atomic_file import make_directory
 from supvisors.files.reading import read_whole
+from supvisors.files.writing import sync_directory, write_file
 
 _TOKEN: Final = re.compile(rf"sv1_({CALLER_NAME.pattern})_[A-Za-z0-9_-]{{43}}")
 _LINE: Final = re.compile(rf"sha256:([0-9a-f]{{64}}):({'|'.join(Role)}):([0-9]{{1,11}})")

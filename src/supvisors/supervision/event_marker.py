@@ -17,6 +17,8 @@ from __future__ import annotations
 import os
 from typing import Final
 
+from supvisors.files.writing import sync_directory
+
 OPEN_NAME: Final = "events.open"
 COMPLETE_NAME: Final = "events.complete"
 
@@ -33,18 +35,10 @@ def mark_open(directory: str) -> None:
         os.rename(os.path.join(directory, COMPLETE_NAME), path)
     except FileNotFoundError:
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
-    _sync(directory)
+    sync_directory(directory)
 
 
 def mark_complete(directory: str) -> None:
     """Record that the journal has committed the last events of a supervisord."""
     os.rename(os.path.join(directory, OPEN_NAME), os.path.join(directory, COMPLETE_NAME))
-    _sync(directory)
-
-
-def _sync(directory: str) -> None:
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(fd)
-    finally:
-        os.close(fd)
+    sync_directory(directory)

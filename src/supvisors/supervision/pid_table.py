@@ -20,6 +20,8 @@ from typing import Any, Final, NamedTuple
 
 from supvisors.domain.runs import BY_NOTHING, HealthState, ProcessCause, Run
 from supvisors.files.reading import read_whole
+from supvisors.files.writing import new_version
+from supvisors.supervision.process_tree import read_stat
 from supvisors.supervision.run_json import cause_from_json, run_from_json
 
 VERSION: Final = 1
@@ -29,9 +31,6 @@ FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 STALE_LINES_MAX: Final = 1000
 
 _BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
-#: Field indexes in /proc/PID/stat, counted after the program name.
-_STATE = 0
-_STARTED = 19
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,11 +111,10 @@ class PidEntry:
 def start_time(pid: int) -> int | None:
     """Return a process's start time in clock ticks since boot, or None if it has exited."""
     try:
-        with open(f"/proc/{pid}/stat", "rb") as stream:
-            fields = stream.read().rpartition(b")")[2].split()
+        stat = read_stat(pid)
     except OSError:
         return None
-    return int(fields[_STARTED]) if fields[_STATE] not in (b"Z", b"X") else None
+    return stat.started if stat and stat.state not in ("Z", "X") else None
 
 
 def boot_ns(started: int) -> int:
@@ -183,26 +181,16 @@ class PidTableFile:
         if not self.path:
             raise FileNotFoundError(errno.ENOENT, "the PID table has no directory")
 
-        temporary = f"{self.path}.new"
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(temporary)
-
         own_pid = os.getpid()
         writer = {"v": VERSION, "boot": boot_id(), "pid": own_pid, "started": start_time(own_pid)}
         lines = [writer, *map(asdict, self._running.values())]
 
-        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-        # World-readable, because the agent may run as another user. `ps` shows the same data.
-        fd = os.open(temporary, flags, 0o644)
-        try:
-            os.fchmod(fd, 0o644)  # whatever the umask is
-            _write_all(fd, b"".join(map(_line, lines)))
-            os.replace(temporary, self.path)
-        except OSError:
-            os.close(fd)
-            raise
+        with new_version(self.path, syncs=False) as stream:
+            # World-readable, because the agent may run as another user. `ps` shows the same data.
+            os.fchmod(stream.fileno(), 0o644)
+            stream.write(b"".join(map(_line, lines)))
 
-        self._fd = fd
+        self._fd = os.open(self.path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
         self._stale_lines = 0
 
 

@@ -16,8 +16,8 @@ import zlib
 from pathlib import Path
 
 from supvisors.config import ConfigError
-from supvisors.daemon.atomic_file import write_file
 from supvisors.daemon.log import Log
+from supvisors.files.writing import write_file
 from supvisors.supervision.run_directory import (
     CONFIG_ERROR_NAME,
     CONTROL_SOCKET_VARIABLE,

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from supvisors.client.errors import CommandError
-from supvisors.daemon.atomic_file import sync_directory
+from supvisors.files.writing import new_version, sync_directory
 
 #: supervisord and the agent may run as other users, and the files that we create hold no secrets.
 NEW_FILE_MODE: Final = 0o644
@@ -109,29 +109,17 @@ class FileChange:
 
 def _replace(path: str, content: bytes, template: str) -> None:
     """Replace a file atomically, with the owner and mode of `template` if that file exists."""
-    directory, name = os.path.split(path)
-    # The wildcards of [include] do not match a leading dot, so supervisord ignores a leftover.
-    temporary = os.path.join(directory, f".{name}.new")
-    os.makedirs(directory, exist_ok=True)
-    with suppress(FileNotFoundError):
-        os.unlink(temporary)
-    try:
-        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
-            descriptor = stream.fileno()
-            if os.path.exists(template):
-                old = os.stat(template)
-                # By descriptor, because the owner of the directory could swap the name for a link.
-                shutil.copystat(template, f"/proc/self/fd/{descriptor}")
-                # A user cannot assign a foreign group, which matters only if it has its own rights.
-                can_assign = os.geteuid() == 0 or old.st_gid in (os.getegid(), *os.getgroups())
-                matters = old.st_mode >> 3 & 0o7 != old.st_mode & 0o7
-                os.fchown(descriptor, old.st_uid, old.st_gid if can_assign or matters else -1)
-            else:
-                os.fchmod(descriptor, NEW_FILE_MODE)
-            stream.write(content)
-            stream.flush()
-            os.fsync(descriptor)
-        os.replace(temporary, path)
-    finally:
-        with suppress(OSError):
-            os.unlink(temporary)
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with new_version(path) as stream:
+        descriptor = stream.fileno()
+        if os.path.exists(template):
+            old = os.stat(template)
+            # By descriptor, because the owner of the directory could swap the name for a link.
+            shutil.copystat(template, f"/proc/self/fd/{descriptor}")
+            # A user cannot assign a foreign group, which matters only if it has its own rights.
+            can_assign = os.geteuid() == 0 or old.st_gid in (os.getegid(), *os.getgroups())
+            matters = old.st_mode >> 3 & 0o7 != old.st_mode & 0o7
+            os.fchown(descriptor, old.st_uid, old.st_gid if can_assign or matters else -1)
+        else:
+            os.fchmod(descriptor, NEW_FILE_MODE)
+        stream.write(content)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import glob
 import os
-import pwd
 import re
 import shlex
 import shutil
@@ -26,11 +25,11 @@ from typing import Final
 
 from supvisors.cli.setup.owner import Owner
 from supvisors.client.conf_file import search_paths
-from supvisors.files.exposure import exposed
+from supvisors.files.exposure import account, exposed
 from supvisors.files.reading import read_end
 from supvisors.plugin.config.config_hook import INTERPRETER_VARIABLES
 from supvisors.supervision.pid_table import boot_ns, start_time
-from supvisors.supervision.process_tree import all_pids, is_file_helper
+from supvisors.supervision.process_tree import all_pids, is_file_helper, read_stat
 from supvisors.supervision.run_directory import TAP_VARIABLE
 
 #: In systemd's order of precedence.
@@ -114,12 +113,11 @@ def running_with(file: str, users: Container[int]) -> list[Interpreter]:
                 continue
             if not (uses_file(pid, file) or _has_moved_from(pid, file)):
                 continue
-            started = start_time(pid)
-            if _ids(pid)[0] in users and os.path.samefile(f"/proc/{pid}/root", "/"):
-                parent = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1]
+            process = read_stat(pid)
+            if process and _ids(pid)[0] in users and os.path.samefile(f"/proc/{pid}/root", "/"):
                 interpreter = _interpreter_of_process(pid)
-                if start_time(pid) == started:  # otherwise another user may have got this pid
-                    found[pid] = int(parent), interpreter
+                if start_time(pid) == process.started:  # otherwise another user may have this pid
+                    found[pid] = process.parent, interpreter
     # A child looks like supervisord until it executes its program.
     return [interpreter for parent, interpreter in found.values() if parent not in found]
 
@@ -384,14 +382,14 @@ def _service_user(names: list[str], unit: str) -> Owner | None:
     if not names:
         return None
     try:
-        user = pwd.getpwuid(int(names[0])) if names[0].isdecimal() else pwd.getpwnam(names[0])
+        user = account(names[0])
     except KeyError:
         raise UnknownInterpreterError(f"the user {names[0]} of {unit} does not exist") from None
     if user.pw_uid in (0, os.geteuid()):
         return None
     if os.geteuid() != 0:
         raise UnknownInterpreterError(f"{unit} runs as another user")
-    return Owner(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))
+    return Owner.of(user)
 
 
 def _interpreter_of_command(

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.config import Settings
-from supvisors.files.exposure import exposed
+from supvisors.files.exposure import account, exposed
 
 _OPEN_DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -28,6 +28,11 @@ class Owner:
     gid: int
     groups: tuple[int, ...]
 
+    @staticmethod
+    def of(user: pwd.struct_passwd) -> Owner:
+        """Return the IDs that an account has after a login."""
+        return Owner(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))
+
 
 def owner_of(settings: Settings) -> Owner | None:
     """Return the agent's user, or None if there is no need or no permission to switch to it.
@@ -38,20 +43,14 @@ def owner_of(settings: Settings) -> Owner | None:
     if os.geteuid() != 0:
         return None
     if settings.user is not None:
-        is_number = settings.user.isdigit()
-        user = pwd.getpwuid(int(settings.user)) if is_number else pwd.getpwnam(settings.user)
-        uid = user.pw_uid
-        gid = user.pw_gid
-        groups = os.getgrouplist(user.pw_name, user.pw_gid)
+        owner = Owner.of(account(settings.user))
     else:
         try:
             info = os.stat(settings.state_dir or "")
         except OSError:
             return None
-        uid = info.st_uid
-        gid = info.st_gid
-        groups = [info.st_gid]
-    return Owner(uid, gid, tuple(groups)) if uid != 0 else None
+        owner = Owner(info.st_uid, info.st_gid, (info.st_gid,))
+    return owner if owner.uid != 0 else None
 
 
 @contextmanager

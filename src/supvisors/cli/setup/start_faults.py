@@ -85,7 +85,7 @@ def configured_user(reading: ParsedConf) -> Owner | None:
     """Return the `user` of `[supervisord]`. supervisord switches to it before opening sockets."""
     with suppress(ValueError, KeyError):  # not set, or reported by Supervisor's parser
         user = pwd.getpwuid(name_to_uid(reading.parser.saneget("supervisord", "user", "")))
-        return Owner(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))
+        return Owner.of(user)
     return None
 
 

@@ -5,12 +5,12 @@ It also reads the table that a killed supervisord has left, so that its processe
 
 from __future__ import annotations
 
-import contextlib
 import os
 import secrets
 from collections.abc import Callable
 
 from supvisors.domain.notice import Notice
+from supvisors.files.writing import new_version
 from supvisors.plugin.guard import Guard
 from supvisors.supervision import pid_table_files, run_directory
 from supvisors.supervision.instance import OWNER_NAME, Instance
@@ -155,14 +155,9 @@ class PidTable:
             os.chmod(directory, 0o755)  # the agent and the command line may run as other users
         self._file.path = os.path.join(directory, pid_table_files.TABLE_NAME)
         self._file.rewrite()
-        record = os.path.join(directory, OWNER_NAME)
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(f"{record}.new")
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-        with open(os.open(f"{record}.new", flags, 0o600), "w", encoding="ascii") as stream:
+        with new_version(os.path.join(directory, OWNER_NAME), syncs=False) as stream:
             os.fchmod(stream.fileno(), 0o644)
-            stream.write(self._instance.to_json())
-        os.replace(f"{record}.new", record)
+            stream.write(self._instance.to_json().encode("ascii"))
 
     @staticmethod
     def _is_ours(directory: str) -> bool:

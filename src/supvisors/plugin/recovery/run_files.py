@@ -29,7 +29,7 @@ from supervisor.options import ServerOptions
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.files.reading import read_whole
-from supvisors.files.writing import replace_file
+from supvisors.files.writing import write_or_remove
 from supvisors.formats.versions import NewerFormatError, check_format
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
@@ -220,7 +220,7 @@ class RunFiles:
 
     def _write_as_child(self, data: bytes | None) -> None:
         self._become_agent_user()
-        replace_file(self._writer_path, data)
+        write_or_remove(self._writer_path, data)
 
     def _become_agent_user(self) -> None:
         if self._uid != os.getuid() and self._options.drop_privileges(self._uid):

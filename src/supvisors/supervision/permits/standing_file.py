@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from supvisors.files.reading import read_whole
-from supvisors.files.writing import replace_file
+from supvisors.files.writing import write_or_remove
 from supvisors.supervision.permits.issuer import StandingPermit
 
 FILE_NAME: Final = "standing_permits.json"
@@ -50,7 +50,7 @@ class StandingFile:
             return False
         try:
             with self._as_agent_user():
-                replace_file(self._path, data if entries else None)
+                write_or_remove(self._path, data if entries else None)
         except OSError:
             return False
         return True

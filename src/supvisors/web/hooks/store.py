@@ -16,10 +16,11 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.daemon.atomic_file import make_directory, set_aside, write_file
+from supvisors.daemon.atomic_file import make_directory, set_aside
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, unwritable
 from supvisors.files.reading import read_whole
+from supvisors.files.writing import write_file
 from supvisors.formats.migrations import MALFORMED_ERRORS, UNMARKED, migrate_hook_state
 from supvisors.formats.versions import FORMAT, NewerFormatError
 from supvisors.web.feed.messages import StreamId, parse_id
