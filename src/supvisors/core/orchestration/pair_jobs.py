@@ -23,7 +23,12 @@ from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain.jobs import CLOCK_ERROR_MAX_S
 from supvisors.core.explain.texts import process_cause
-from supvisors.core.orchestration.scheduler import SHORT_STOP_S, TIMES_PER_TICK_MAX, Scheduler
+from supvisors.core.orchestration.scheduler import (
+    SHORT_STOP_S,
+    TIMES_PER_TICK_MAX,
+    Scheduler,
+    note_skipped,
+)
 from supvisors.core.protocol.records import (
     NO_CAUSE,
     Cause,
@@ -37,7 +42,7 @@ from supvisors.core.shared import Shared
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of
 from supvisors.domain.runs import Phase, RunCommand
-from supvisors.domain.schedule import due_times_s, time_text
+from supvisors.domain.schedule import due_times_s
 
 #: The phases of a run that its host may never have been told to begin.
 _NOT_BEGUN: Final = (Phase.PENDING, Phase.CANCELLED)
@@ -104,7 +109,9 @@ class PairJobs:
 
             if passed_s := _due_times_s(slot, self._handled_s(slot), now_s):
                 self._record(slot, partner.name, now_s)
-                self._note_skipped(slot, passed_s, f"{partner.name} may have run them")
+                note_skipped(
+                    self._outbox, slot.namespec, passed_s, f"{partner.name} may have run them"
+                )
 
     def _has_lost_partner(self) -> bool:
         """Return whether the other host has vanished, and cannot have taken anything over."""
@@ -166,7 +173,7 @@ class PairJobs:
     def _start(self, slot: Slot, due_s: int) -> None:
         report = slot.reports.get(self._local.name)
         if report is not None and report.run is not None and report.run.is_alive:
-            self._note_skipped(slot, [due_s], "the previous run has not ended")
+            note_skipped(self._outbox, slot.namespec, [due_s], "the previous run has not ended")
             return
 
         # With the generation of the last run, it cannot pass for a start that is requested later.
@@ -180,17 +187,6 @@ class PairJobs:
         arguments = self._desired.arguments(slot.namespec, self._local.name)
         self._coordinator.calls.call(
             self._local, "start", slot.namespec, arguments, ignore_result, cause=cause, run=command
-        )
-
-    def _note_skipped(self, slot: Slot, times_s: list[int], why: str) -> None:
-        self._outbox.note(
-            "runs of a scheduled job were skipped",
-            ("process", slot.namespec),
-            ("count", len(times_s)),
-            ("first", time_text(times_s[0])),
-            ("why", why),
-            level="warn",
-            code="job_skipped",
         )
 
     # --- as the master ---------------------------------------------------------------------

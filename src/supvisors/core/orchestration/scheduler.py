@@ -15,6 +15,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.jobs import is_due, is_requested, was_made, was_rejected
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
+from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.records import (
     NO_CAUSE,
     Cause,
@@ -231,16 +232,21 @@ class Scheduler:
 
     def _skip(self, job: JobRecord, times_s: list[int], why: str) -> JobRecord:
         if times_s:
-            self._outbox.note(
-                "runs of a scheduled job were skipped",
-                ("process", job.namespec),
-                ("count", len(times_s)),
-                ("first", time_text(times_s[0])),
-                ("why", why),
-                level="warn",
-                code="job_skipped",
-            )
+            note_skipped(self._outbox, job.namespec, times_s, why)
         return replace(job, skipped=job.skipped + len(times_s))
+
+
+def note_skipped(outbox: Outbox, namespec: str, times_s: list[int], why: str) -> None:
+    """Log that a job does not run at these due times."""
+    outbox.note(
+        "runs of a scheduled job were skipped",
+        ("process", namespec),
+        ("count", len(times_s)),
+        ("first", time_text(times_s[0])),
+        ("why", why),
+        level="warn",
+        code="job_skipped",
+    )
 
 
 def _identity(run: RunRecord) -> str:
