@@ -19,6 +19,8 @@ from supvisors.core.explain.diagnosis import (
 )
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.explain.pauses import pause_warnings
+from supvisors.core.explain.processes.diagnosis import process_findings
+from supvisors.core.explain.processes.hosts import dead_supervisords
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestration.orchestrator import Orchestrator
@@ -431,7 +433,7 @@ class SelfReport:
 
     def _findings(self, intents: Sequence[Intent]) -> list[Finding]:
         """Return the findings about the cluster and its hosts, and then those about processes."""
-        diagnosis = self._orchestrator.views.diagnosis
+        evidence = self._orchestrator.views.evidence
         drained = {each.name for each in intents if each.wanted == "drained"}
         now = self._clock.now
 
@@ -440,7 +442,7 @@ class SelfReport:
         )
         for warning in self._coordinator.store.warnings:
             findings.append(Finding(warning.reported_by(self._local.name)))
-        findings += diagnosis.dead_supervisords(self._absences.is_absent)
+        findings += dead_supervisords(evidence, self._absences.is_absent)
 
         # A host whose supervisord is only stalled is not down, because its programs still run.
         # The programs of a host that is joining again stay lost until its process list arrives.
@@ -453,7 +455,7 @@ class SelfReport:
 
         # A member does not have the assignments.
         if not self._directors.is_member:
-            findings += diagnosis.findings(intents, down_hosts)
+            findings += process_findings(evidence, intents, down_hosts)
             directors = self._addresses.of(self._addresses.others & self._membership.directors)
             findings += invalid_applications(self._tap.warnings, directors)
             findings += self._orchestrator.views.standbys.findings(self._absences.is_absent)

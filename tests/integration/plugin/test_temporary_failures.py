@@ -71,7 +71,7 @@ def test_earlier_start_retries_on_a_busy_port_are_not_reported_as_a_crash_loop(
             host.start(ready=False)
         wait_for(lambda: host.agent_log().count("cannot start yet") >= 3, host.agent_log)
     host.wait_ready()
-    assert phrase("crash loop", "core/explain/process_diagnosis.py") not in status_check(host)[1]
+    assert phrase("crash loop", "core/explain/processes/failing.py") not in status_check(host)[1]
 
 
 def test_programs_are_managed_while_the_event_port_is_held_and_its_clients_recover(

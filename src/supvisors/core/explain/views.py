@@ -12,7 +12,7 @@ from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain import texts
 from supvisors.core.explain.jobs import describe_job
 from supvisors.core.explain.plans import Plans
-from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
+from supvisors.core.explain.processes.evidence import Evidence
 from supvisors.core.explain.progress import ProgressTracker
 from supvisors.core.explain.standbys import StandbyViews
 from supvisors.core.explain.suspensions import Suspensions
@@ -82,7 +82,7 @@ class Views:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
         jobs: returns the statuses of the scheduled jobs.
-        diagnosis, standbys, suspensions: the sources of the warnings.
+        evidence, standbys, suspensions: the sources of the warnings.
         revision: increases whenever an outcome, a deployment or `is_current` changes.
     """
 
@@ -105,7 +105,7 @@ class Views:
 
         self._progress = ProgressTracker(shared, desired)
         self._plans = Plans(shared.outbox)
-        self.diagnosis = ProcessDiagnosis(shared, self)
+        self.evidence = Evidence(shared, self)
         self.standbys = StandbyViews(slots, control_loop)
         self.suspensions = Suspensions(shared)
 

@@ -15,7 +15,7 @@ from supvisors.agent.handlers import Deferred, Immediate
 from supvisors.agent.handlers.health import health_fields, with_member_warnings
 from supvisors.api.table import SPECS
 from supvisors.core.explain.health import PROBLEMS_MAX, PROCESSES_MAX
-from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
+from supvisors.core.explain.processes import copies
 from supvisors.core.protocol.inputs import ProbeReport, SetAbsence
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.notice import Notice
@@ -317,7 +317,7 @@ def test_application_counts_the_copies_that_run_and_should_run(
 
 def test_summary_does_not_diagnose_processes_that_run(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = CoreWithManyPeers(5, lambda _name, step: step())
-    monkeypatch.delattr(ProcessDiagnosis, "_running")
+    monkeypatch.delattr(copies, "running")
     view = cluster.core.brief_view()
     assert (health_fields(view)["cluster_health"], view.processes) == ("Healthy", ())
 
