@@ -200,7 +200,8 @@ class ClusterProblemBody(TypedDict):
     `id` stays the same while the problem lasts. `subject` is `host:NAME`, `process:NAMESPEC`,
     `application:NAME` or empty. `more` is the number of processes that are not listed. `code` and
     `hint` are those of the warning that explains the others. `applications` names all that have a
-    process which still suffers from the problem, even if that process is not listed.
+    process which still suffers from the problem, even if that process is not listed. `caused_by`
+    is the ID of an earlier problem that explains this one, and is absent if there is none.
     """
 
     id: str
@@ -214,6 +215,7 @@ class ClusterProblemBody(TypedDict):
     more: int
     applications: list[str]
     actions: list[ActionBody]
+    caused_by: NotRequired[str]
 
 
 class SuspensionBody(TypedDict):

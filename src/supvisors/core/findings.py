@@ -61,6 +61,9 @@ class Finding(NamedTuple):
         is_moving: the process is about to be started on another host.
         may_still_run: the process's host is unreachable, and has not been declared lost.
         blocked_by: the namespec of the process whose failure keeps this one down, or ''.
+        lacks: the namespecs of the processes that it requires, and that are not ready.
+        was_shut_down: the process has stopped because its supervisord was shut down.
+        needs_master: the process is down without having failed or been stopped by an operator.
     """
 
     warning: Notice | None
@@ -77,6 +80,9 @@ class Finding(NamedTuple):
     is_moving: bool = False
     may_still_run: bool = False
     blocked_by: str = ""
+    lacks: tuple[str, ...] = ()
+    was_shut_down: bool = False
+    needs_master: bool = False
 
     @property
     def host(self) -> str:

@@ -17,6 +17,7 @@ from supvisors.core.explain.diagnosis import (
     stalled_supervisords,
     why_no_master,
 )
+from supvisors.core.explain.health import ranked_warnings
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.explain.pauses import pause_warnings
 from supvisors.core.explain.processes.diagnosis import process_findings
@@ -463,7 +464,7 @@ class SelfReport:
 
     def _notices(self, findings: Sequence[Finding]) -> tuple[Notice, ...]:
         """Return the warnings of the findings, and those about rules that have no effect."""
-        notices = [each.warning.about(each.subject) for each in findings if each.warning]
+        notices = ranked_warnings(findings)
         if not self._directors.is_member:
             notices += self._orchestrator.slots.unknown_label_warnings()
             notices += self._orchestrator.views.self_fence_warnings()

@@ -9,7 +9,6 @@ import pytest
 
 from supvisors.daemon.log import Log
 from supvisors.domain.model import (
-    ProcessFacts,
     ProcessState,
     ProcessStatus,
 )
@@ -117,7 +116,7 @@ def test_an_alarm_names_the_lost_host_and_what_follows(
     hosts = Hosts()
     silent = Notice("host_silent", "a is SILENT", subject="host:a")
     lost = problem(silent, "shop:web", processes=[WEB | process])
-    hosts.run(1, "bc", "DOWN", problems=[CRASH, lost])
+    hosts.run(1, "bc", "DOWN", problems=[lost, CRASH])
     assert hosts.sent[0].text == f"shop is down: a stopped responding; {outlook}"
 
 
@@ -196,10 +195,8 @@ def test_alarms_during_a_rolling_reboot_name_the_host_and_end_at_once() -> None:
     assert "shut down" not in hosts.sent[0].text, "shop did not run on c"
 
     hosts.sent.clear()
-    stopped = ProcessStatus("shop", "web", ProcessState.STOPPED, True, 0)
-    hosts.clusters["a"].apply(stopped, ProcessFacts(cause="shutdown"))
     for _ in range(6):
-        hosts.run(3, alarm="DOWN", problems=[CRASH, off])
+        hosts.run(3, alarm="DOWN", problems=[off, {**CRASH, "caused_by": off["id"]}])
         hosts.run(5)
     assert hosts.states.split() == ["DOWN", "HEALTHY"] * 6
     assert hosts.sent[0].text.startswith("shop is down: c was shut down; ")

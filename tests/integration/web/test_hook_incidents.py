@@ -228,7 +228,7 @@ def test_an_alarm_says_that_its_application_serves_again_despite_a_failed_job() 
     hosts = Hosts()
     failed = Notice("job_failed", "report failed", subject="process:shop:report")
     job = problem(failed, "shop:report", hint="run it")
-    hosts.run(5, alarm="DOWN", problems=[job, problem(LOOP, "shop:web")])
+    hosts.run(5, alarm="DOWN", problems=[problem(LOOP, "shop:web"), job])
     hosts.run(20, alarm="DEGRADED", problems=[job])
     assert [each.text for each in hosts.sent] == [
         "shop is down: web crashes. It exited",

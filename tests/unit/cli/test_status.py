@@ -219,24 +219,27 @@ def test_first_line_names_the_cause_of_a_recovery_instead_of_a_waiting_process()
         "code": "process_failed",
         "subject": "process:station:radio",
         "processes": [radio],
+        "applications": ["station"],
     }
     plan = {"waiting": ["station:radio"], "why": "it leaves alpha", "waits": []}
     status = changed(problems=[waiting], plans=[plan], intents=[])
     assert headline(status, status) == "station is down: it leaves alpha."
 
     stall = {"cause": "supervisord_died", "code": "supervisord_not_responding"}
-    status["problems"].append({**waiting, **stall, "subject": "host:alpha"})
+    status["problems"].insert(0, {**waiting, **stall, "subject": "host:alpha"})
     assert headline(status, status) == "station is down: the supervisord on alpha does not respond."
 
 
 def test_first_line_names_a_failed_job_only_if_nothing_worse_has_happened() -> None:
     radio = {"namespec": "station:radio", "has_moved": False, "reason": "it exited"}
     job = {"cause": "process_failed", "code": "job_failed", "subject": "process:station:radio"}
-    job_problem = {**job, "processes": [radio]}
+    job_problem = {**job, "processes": [radio], "applications": ["station"]}
     health = {"station": "Degraded", "survey": "Healthy"}
     status = changed(problems=[job_problem], application_health=health, intents=[], plans=[])
     assert headline(status, status).startswith("station is degraded: station:radio")
 
     stall = {"cause": "supervisord_died", "code": "supervisord_not_responding"}
-    status["problems"].insert(0, {**stall, "subject": "host:alpha", "processes": []})
+    status["problems"].insert(
+        0, {**stall, "subject": "host:alpha", "processes": [], "applications": []}
+    )
     assert headline(status, status) == "the supervisord on alpha does not respond."

@@ -63,7 +63,7 @@ def _details(notices: Iterable[Notice], problems: Iterable[Problem] = ()) -> lis
 
 
 def _problem_body(problem: Problem) -> ClusterProblemBody:
-    return {
+    body: ClusterProblemBody = {
         "id": problem.key,
         "cause": problem.cause.value,
         "code": problem.code,
@@ -88,3 +88,6 @@ def _problem_body(problem: Problem) -> ClusterProblemBody:
             for each in problem.actions
         ],
     }
+    if problem.caused_by:
+        body["caused_by"] = problem.caused_by
+    return body

@@ -1,7 +1,7 @@
 """Describes the problems of a status: the worst in one sentence, and one warning for each cause.
 
-The agent groups the findings into `problems`; see `core/explain/health.py`. This module only
-chooses among them and puts them into sentences.
+The agent groups the findings into `problems`, and lists each cause before its effects; see
+`core/explain/health.py`. This module only puts them into sentences.
 """
 
 from __future__ import annotations
@@ -75,15 +75,9 @@ def headline(status: StatusBody, part: StatusBody) -> str:
         down = [name for name in _applications_at(part, "Down") if name in waiting]
         return _without_master(status, masterless, down)
 
-    if down := _applications_at(part, "Down"):
-        return _about_applications(status, down, "Down")
-
-    # Last night's failed job must not hide a dead host, or another application's dead worker.
-    degraded = _applications_at(part, "Degraded")
-    if part["problems"] and not _is_about_job(part["problems"][0]):
-        degraded = [name for name in degraded if not _is_degraded_by_job(status, name)]
-    if degraded:
-        return _about_applications(status, degraded, "Degraded")
+    for level in ("Down", "Degraded"):
+        if text := _about_applications(status, part, level):
+            return text
 
     if part["problems"]:
         return f"{cause_of(status, part['problems'][0])}."
@@ -111,25 +105,13 @@ def masterless_problem(status: StatusBody) -> ClusterProblemBody | None:
 
 
 def problem_of(status: StatusBody, namespecs: Collection[str]) -> ClusterProblemBody | None:
-    """Return the worst problem that still affects one of these processes."""
+    """Return the problem that explains the failure of these processes."""
     # An application with invalid options is listed as `group:*`.
     names = {*namespecs, *(f"{application_of(name)}:*" for name in namespecs)}
-    found = []
     for problem in status["problems"]:
-        affected = (each["namespec"] for each in problem["processes"] if not each["has_moved"])
-        if not names.isdisjoint(affected):
-            found.append(problem)
-    if not found:
-        return None
-
-    # While an application leaves a supervisord that hangs, its programs only wait for each other.
-    stalls = [each for each in found if each["cause"] == "supervisord_died"]
-    return stalls[0] if stalls and is_being_repaired(found[0]) else found[0]
-
-
-def is_being_repaired(problem: ClusterProblemBody) -> bool:
-    """Return whether a problem is a process that has no warning, because it is about to start."""
-    return problem["code"] == "process_failed"
+        if any(e["namespec"] in names and not e["has_moved"] for e in problem["processes"]):
+            return problem
+    return None
 
 
 def members_of(status: StatusBody, application: str) -> list[str]:
@@ -143,25 +125,26 @@ def _applications_at(status: StatusBody, level: str) -> list[str]:
     return [name for name in health if health[name] == level and name not in OWN_GROUPS]
 
 
-def _is_degraded_by_job(status: StatusBody, application: str) -> bool:
-    """Return whether the worst problem of an application is that of a scheduled job."""
-    problem = problem_of(status, members_of(status, application))
-    return problem is not None and _is_about_job(problem)
+def _about_applications(status: StatusBody, part: StatusBody, level: str) -> str:
+    """Return a sentence about the first problem of the applications at a level, or ''."""
+    applications = _applications_at(part, level)
+    if not applications:
+        return ""
+
+    for problem in status["problems"]:
+        names = [name for name in applications if name in problem["applications"]]
+        if not names:
+            continue
+
+        # The agent lists a failed job last, so a problem without any application may precede it.
+        if level == "Degraded" and _is_job(problem) and not all(map(_is_job, part["problems"][:1])):
+            return ""
+        return f"{with_verb(names, 'is', 'are')} {level.lower()}: {cause_of(status, problem)}."
+    return f"{with_verb(applications, 'is', 'are')} {level.lower()}."
 
 
-def _is_about_job(problem: ClusterProblemBody) -> bool:
+def _is_job(problem: ClusterProblemBody) -> bool:
     return problem["code"].startswith("job_")
-
-
-def _about_applications(status: StatusBody, applications: list[str], level: str) -> str:
-    """Return the sentence about the first of the failed applications, and those with its cause."""
-    problem = problem_of(status, members_of(status, applications[0]))
-    if problem is None:
-        return f"{with_verb(applications, 'is', 'are')} {level.lower()}."
-
-    affected = {application_of(e["namespec"]) for e in problem["processes"] if not e["has_moved"]}
-    names = [name for name in applications if name in affected]
-    return f"{with_verb(names, 'is', 'are')} {level.lower()}: {cause_of(status, problem)}."
 
 
 def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[str]) -> str:
@@ -230,9 +213,9 @@ def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
         if is_held and intent["name"] == name:
             return f"an operator {intent['wanted']} {name} {age_of_stop(status, intent)}"
 
-    # Its own reason would only name the program for which it waits.
+    # It has no warning, and its own reason would only name the program for which it waits.
     for plan in status["plans"]:
-        if is_being_repaired(problem) and name in plan["waiting"]:
+        if problem["code"] == "process_failed" and name in plan["waiting"]:
             return plan_cause(plan)
 
     # The warning has the errors, and `why` has the time of the next attempt.
@@ -386,16 +369,9 @@ def warnings_by_cause(status: StatusBody) -> list[CauseWarning]:
 
 def _explained_by_missing_master(status: StatusBody) -> list[ClusterProblemBody]:
     """Return the problems of the missing hosts, and of processes that only wait for a master."""
-    # A program that has failed or was stopped would be down with a master too.
-    failed = (e for e in status["processes"] if e["statename"] == "FATAL" or not e["expected_exit"])
-    unrelated = {f"process:{name}" for name in (*map(namespec_of, failed), *_held(status))}
-
-    found = []
-    for problem in status["problems"]:
-        is_waiting = problem["code"] == "process_down" and problem["subject"] not in unrelated
-        if is_waiting or problem["code"] in _MISSING_HOST:
-            found.append(problem)
-    return found
+    problems = status["problems"]
+    causes = {e["id"] for e in problems if e["cause"] == "no_master" or e["code"] in _MISSING_HOST}
+    return [e for e in problems if e["code"] in _MISSING_HOST or e.get("caused_by") in causes]
 
 
 def awaiting_master(status: StatusBody) -> list[str]:

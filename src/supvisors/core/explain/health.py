@@ -9,6 +9,7 @@ See docs/health-status.md.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.system_state import ENDING
@@ -72,6 +73,7 @@ class Problem(NamedTuple):
         warnings: the warnings that this problem combines. No other problem has them.
         code, hint: those of the warning that explains the others. Without one, the code is `cause`.
         applications: those with a process that still suffers from it, listed or not, sorted.
+        caused_by: the key of an earlier problem that explains this one, or ''.
     """
 
     key: str
@@ -86,6 +88,7 @@ class Problem(NamedTuple):
     code: str = ""
     hint: str = ""
     applications: tuple[str, ...] = ()
+    caused_by: str = ""
 
 
 # --- the health status ---------------------------------------------------------------------
@@ -230,17 +233,20 @@ class AlarmWatch:
 
 
 def group_problems(view: ClusterView) -> tuple[Problem, ...]:
-    """Return the problems of the cluster, the worst first. Each warning is in exactly one."""
-    diagnosed = [each for each in view.findings if each.cause is not ProblemCause.OTHER]
-    ranked = sorted(_grouped_by_cause(diagnosed), key=_severity)
+    """Return the problems of the cluster. Each warning is in exactly one.
+
+    The worst comes first, unless another problem has caused it. The first problem that affects an
+    application is therefore the one that explains its failure, and no caller needs to choose.
+    """
+    ranked = _ranked(view.findings)
     may_command = view.master is not None and view.has_quorum and view.supvisors.state not in ENDING
 
     # The groups beyond the limit will be merged, so only their warnings are needed.
-    problems = [_problem(group, may_command) for group in ranked[:PROBLEMS_MAX]]
-    for group in ranked[PROBLEMS_MAX:]:
+    problems = [_problem(group, may_command, cause) for group, cause in ranked[:PROBLEMS_MAX]]
+    for group, _ in ranked[PROBLEMS_MAX:]:
         problems.append(Problem("", ProblemCause.OTHER, "", "", "", warnings=_warnings(group)))
 
-    covered = set(_warnings(diagnosed))
+    covered = {warning for each in problems for warning in each.warnings}
     problems += other_problems(each for each in view.notices if each not in covered)
 
     if len(problems) <= PROBLEMS_MAX:
@@ -248,24 +254,109 @@ def group_problems(view: ClusterView) -> tuple[Problem, ...]:
     return (*problems[: PROBLEMS_MAX - 1], _merged(problems[PROBLEMS_MAX - 1 :]))
 
 
-def _grouped_by_cause(findings: Sequence[Finding]) -> list[list[Finding]]:
-    """Return groups of findings, in each of which the first is the cause of the others."""
+def ranked_warnings(findings: Sequence[Finding]) -> list[Notice]:
+    """Return the warnings of findings in the order of their problems."""
+    others = _warnings(each for each in findings if each.cause is ProblemCause.OTHER)
+    return [*(each for group, _ in _ranked(findings) for each in _warnings(group)), *others]
+
+
+def _ranked(findings: Sequence[Finding]) -> list[tuple[list[Finding], str]]:
+    """Return the findings of each problem, with the key of the problem that caused it or ''."""
+    groups = _grouped_by_cause([each for each in findings if each.cause is not ProblemCause.OTHER])
+    by_key = {key: groups[key] for key in sorted(groups, key=lambda key: _severity(groups[key]))}
+    causes = _Causes(by_key)
+
+    ranked: dict[str, str] = {}
+    for key in by_key:
+        # Follow its causes to one that is ranked already, or until they form a cycle.
+        chain = [key]
+        while (cause := causes.of(by_key[chain[-1]][0])) and cause not in chain:
+            chain.append(cause)
+            if cause in ranked:
+                break
+        for effect, cause in reversed(list(zip_longest(chain, chain[1:], fillvalue=""))):
+            ranked.setdefault(effect, cause)
+    return [(by_key[key], cause) for key, cause in ranked.items()]
+
+
+class _Causes:
+    """Finds the problem that explains the problem of a process. Problems are named by their keys.
+
+    Args:
+        groups: the findings of each problem, the worst problem first.
+    """
+
+    def __init__(self, groups: Mapping[str, Sequence[Finding]]) -> None:
+        self._no_master = ""
+        self._shutdown_by_host: dict[str, str] = {}
+        self._host_by_application: dict[str, str] = {}
+        self._failure_by_process: dict[str, str] = {}
+        self._warning_by_process: dict[str, str] = {}
+
+        for key, (first, *effects) in groups.items():
+            if first.cause is ProblemCause.NO_MASTER:
+                self._no_master = key
+            elif first.host:
+                self._add_host(key, first, effects)
+            elif first.namespec:
+                for each in (first, *effects):
+                    self._failure_by_process.setdefault(each.namespec, key)
+                if first.warning:
+                    self._warning_by_process.setdefault(first.namespec, key)
+
+    def _add_host(self, key: str, host: Finding, effects: Sequence[Finding]) -> None:
+        if host.warning and host.warning.code == "host_shut_down":
+            self._shutdown_by_host[host.host] = key
+
+        # A copy that was left behind on a lost host last week explains no restart today.
+        is_stall = host.cause is ProblemCause.SUPERVISORD_DIED
+        for name in _applications(each for each in effects if is_stall or each.is_moving):
+            self._host_by_application.setdefault(name, key)
+
+    def of(self, first: Finding) -> str:
+        """Return the problem that has caused the problem with this first finding, or ''."""
+        # The problem of a host that was shut down lists no processes that have stopped normally.
+        if first.was_shut_down and self._shutdown_by_host:
+            any_host = next(iter(self._shutdown_by_host.values()))
+            return self._shutdown_by_host.get(first.address, any_host)
+
+        if first.needs_master and self._no_master:
+            return self._no_master
+
+        # A client crashes, fails its check or waits while its database is down.
+        for name in first.lacks:
+            if name in self._failure_by_process:
+                return self._failure_by_process[name]
+
+        if not _is_being_repaired(first):
+            return ""
+
+        # While an application leaves a lost or stalled host, its programs wait for each other.
+        if key := self._host_by_application.get(first.namespec.partition(":")[0]):
+            return key
+
+        # It is between two starts of a crash loop, or is restarted for a failed check.
+        return self._warning_by_process.get(first.namespec, "")
+
+
+def _grouped_by_cause(findings: Sequence[Finding]) -> dict[str, list[Finding]]:
+    """Return the findings by the key of their problem. The first is the cause of the others."""
     first_by_host = {each.host: each for each in reversed(findings) if each.host}
     down = {each.namespec: each for each in findings if each.is_down}
 
-    groups: dict[tuple[ProblemCause, str], list[Finding]] = {}
+    groups: dict[str, list[Finding]] = {}
     for finding in findings:
         # A blocked process leads to the one that blocks it, and a lost process to its host.
         root = _root(finding, down)
         root = first_by_host.get(root.lost_with or root.host, root)
 
-        group = groups.setdefault((root.cause, root.subject), [])
+        group = groups.setdefault(_key(root), [])
         begins_with_root = bool(group) and group[0].subject == root.subject
         if finding is root and not begins_with_root:
             group.insert(0, finding)
         else:
             group.append(finding)
-    return list(groups.values())
+    return groups
 
 
 def _merged(problems: Sequence[Problem]) -> Problem:
@@ -301,17 +392,36 @@ def _root(finding: Finding, down: Mapping[str, Finding]) -> Finding:
     return root
 
 
-def _severity(group: Sequence[Finding]) -> tuple[bool, int, int, str]:
+def _severity(group: Sequence[Finding]) -> tuple[bool, int, bool, int, str]:
+    # Last night's failed job must not hide a dead host, or the reason for an outage now.
     is_job = all(each.warning is not None and each.warning.code in JOB_CODES for each in group)
     worst = _worst(each.impact for each in group)
-    return is_job, -_RANK[worst], _ORDER[group[0].cause], group[0].subject
+
+    # When one program moves its application, all others are down too. Only that one has a warning.
+    first = group[0]
+    return is_job, -_RANK[worst], _is_being_repaired(first), _ORDER[first.cause], first.subject
+
+
+def _is_being_repaired(first: Finding) -> bool:
+    """Return whether a problem is a process that has no warning, because it is about to start."""
+    return bool(first.namespec) and first.warning is None
+
+
+def _key(first: Finding) -> str:
+    return f"{first.cause}:{first.subject.partition(':')[2]}".removesuffix(":")
+
+
+def _applications(group: Iterable[Finding]) -> tuple[str, ...]:
+    """Return the applications that still suffer from a problem."""
+    names = (each.namespec for each in group if each.namespec and not each.has_moved)
+    return tuple(sorted({name.partition(":")[0] for name in names}))
 
 
 def _warnings(group: Iterable[Finding]) -> tuple[Notice, ...]:
     return tuple(each.warning.about(each.subject) for each in group if each.warning)
 
 
-def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
+def _problem(group: Sequence[Finding], may_command: bool, caused_by: str) -> Problem:
     """Return the problem for findings of which the first is the cause of the others."""
     first = group[0]
     affected = sorted(
@@ -325,7 +435,7 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
     )
 
     return Problem(
-        f"{first.cause}:{first.subject.partition(':')[2]}".removesuffix(":"),
+        _key(first),
         first.cause,
         first.subject,
         _title(first, affected),
@@ -341,7 +451,8 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         _warnings(group),
         first.warning.code if first.warning else first.cause.value,
         first.warning.hint if first.warning else "",
-        tuple(sorted({e.namespec.partition(":")[0] for e in affected if not e.has_moved})),
+        _applications(group),
+        caused_by,
     )
 
 

@@ -38,6 +38,7 @@ from supvisors.core.reconciler.model import (
     State,
 )
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
+from supvisors.core.reconciler.requires import Standing
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import LostHostState, Process
@@ -513,6 +514,11 @@ class Views:
         reason = status.reason.value
         unmet = tuple(each.entry for each in outcome.slot.unmet if not each.is_expected)
         return SlotStatus(replica, status.state, reason, text, hint, status.subject, details, unmet)
+
+    def unready_programs(self, entry: str) -> list[str]:
+        """Return the programs because of which an entry of `requires` is not met."""
+        index = self._control_loop.requirements.index
+        return [] if index.of(entry) is Standing.MET else sorted(index.deciding(entry))
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)

@@ -294,13 +294,13 @@ class AlertWatch:
     def _present(self, summary: ClusterSummary) -> dict[str, Condition]:
         found = {}
         if "warnings" in self._hook.on:
-            found = conditions.warning_conditions(summary, self._cluster)
+            found = conditions.warning_conditions(summary)
         if "alarm" in self._hook.on:
             for name, alarm in self._cluster.alarms.items():
                 # An alarm outlasts its cause by a moment, for example after a quick failover.
                 recent = (summary, self._previous_summary)
                 source = next((e for e in recent if conditions.problems_of(name, e)), summary)
-                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, source, self._cluster)
+                found[f"alarm:{name}"] = conditions.alarm_condition(alarm, source)
         return found
 
     def _conditions(

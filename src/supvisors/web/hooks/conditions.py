@@ -7,11 +7,10 @@ from typing import Any, Final, NamedTuple
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import WarningBody
-from supvisors.domain.model import AlarmStatus, CauseCode
+from supvisors.domain.model import AlarmStatus
 from supvisors.domain.notice import (
     APPLICATION_PAUSED,
     HTTP_NOT_ANSWERING,
-    JOB_CODES,
     PROBLEM_OF_PHASE,
     PROGRAMS_SUSPENDED,
     REPORTED_BY,
@@ -141,7 +140,7 @@ def host_alert_id(host: str) -> str:
     return alert_id(WarningBody(id="", code="host_silent", subject=f"host:{host}"))
 
 
-def warning_conditions(summary: ClusterSummary, cluster: Cluster) -> dict[str, Condition]:
+def warning_conditions(summary: ClusterSummary) -> dict[str, Condition]:
     """Return the warnings by the IDs of their alerts."""
     problems = {each["id"]: each for each in summary.problems}
     found: dict[str, Condition] = {}
@@ -160,11 +159,11 @@ def warning_conditions(summary: ClusterSummary, cluster: Cluster) -> dict[str, C
         condition = condition._replace(code=warning["code"], about=about)
 
         if about.is_host and PROBLEM_OF_PHASE.get(warning["code"]) == "unavailable":
-            affected = _affected_text(about.addresses[0], summary, cluster)
+            affected = _affected_text(about.addresses[0], summary)
             title = without_hint(text)
             condition = condition._replace(text=title + affected + text.removeprefix(title))
         elif about.process and problem is not None:
-            host = _host_behind(problem, summary, cluster)
+            host = _host_behind(problem, summary)
             condition = condition._replace(caused_by=frozenset({host}))
         found.setdefault(alert_id(warning), condition)
     return found
@@ -190,21 +189,11 @@ def _about(
     return About()
 
 
-def _host_behind(problem: Mapping[str, Any], summary: ClusterSummary, cluster: Cluster) -> str:
+def _host_behind(problem: Mapping[str, Any], summary: ClusterSummary) -> str:
     """Return the unavailable host that has caused a problem, or ''."""
-    kind, _, name = problem["subject"].partition(":")
-    if kind == "host":
-        return str(name)
-
-    # The problem `host_shut_down` lists no processes that have stopped normally.
-    facts = cluster.facts.get(name) if kind == "process" else None
-    if facts is None or facts.cause != CauseCode.SHUTDOWN:
-        return ""
-    off = [
-        e["subject"].partition(":")[2] for e in summary.problems if e["code"] == "host_shut_down"
-    ]
-    last_hosts = {each["address"] for each in problem["processes"] if each["namespec"] == name}
-    return next((host for host in off if host in last_hosts), off[0] if off else "")
+    cause = next((e for e in summary.problems if e["id"] == problem.get("caused_by")), problem)
+    kind, _, name = cause["subject"].partition(":")
+    return name if kind == "host" else ""
 
 
 def is_managed_and_down(application: str, summary: ClusterSummary) -> bool:
@@ -212,9 +201,9 @@ def is_managed_and_down(application: str, summary: ClusterSummary) -> bool:
     return application in summary.managed and summary.application_health.get(application) == "Down"
 
 
-def _affected_text(host: str, summary: ClusterSummary, cluster: Cluster) -> str:
+def _affected_text(host: str, summary: ClusterSummary) -> str:
     """Return a sentence that names the applications which a host's warning stands for, or ''."""
-    caused = (each for each in summary.problems if _host_behind(each, summary, cluster) == host)
+    caused = (each for each in summary.problems if _host_behind(each, summary) == host)
     names = {name for problem in caused for name in problem["applications"]}
     down = []
     degraded = []
@@ -256,21 +245,20 @@ def unrecovered(summary: ClusterSummary, alerts: Collection[str]) -> Iterator[st
 
 
 def problems_of(application: str, summary: ClusterSummary) -> list[dict[str, Any]]:
-    """Return the problems from which processes of an application still suffer."""
+    """Return the problems that still affect an application. The first explains its failure."""
     return [each for each in summary.problems if application in each["applications"]]
 
 
-def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluster) -> Condition:
+def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary) -> Condition:
     """Return the condition of a failed application, with a text that names the main cause."""
     name = alarm.application_name
     problems = problems_of(name, summary)
 
-    problems.sort(key=_rank_as_cause)
     causes = [_describe(name, each, summary) for each in problems[:1]]
     subject = problems[0]["subject"] if problems else ""
     failed_process = subject if subject.startswith("process:") else ""
 
-    hosts = [_host_behind(each, summary, cluster) for each in problems]
+    hosts = [_host_behind(each, summary) for each in problems]
     if failed_process and hosts[0]:
         causes.insert(0, _HOST_EVENTS["host_shut_down"].format(hosts[0]))
         failed_process = ""
@@ -292,15 +280,6 @@ def alarm_condition(alarm: AlarmStatus, summary: ClusterSummary, cluster: Cluste
         about=About((name,)),
         caused_by=frozenset(hosts),
     )
-
-
-def _rank_as_cause(problem: Mapping[str, Any]) -> tuple[bool, bool, bool]:
-    """Return a key that sorts the problem which best explains an alarm first."""
-    # Last night's failed job is not why the application is down now.
-    is_job = problem["code"] in JOB_CODES
-
-    # When one program moves its application, all others are down too. Only the cause has a hint.
-    return is_job, not problem["subject"].startswith("host:"), not problem["hint"]
 
 
 def _processes_of(application: str, problem: Mapping[str, Any]) -> list[Mapping[str, Any]]:

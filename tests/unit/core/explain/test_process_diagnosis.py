@@ -128,7 +128,7 @@ def test_warning_names_the_failure_strategy_that_stopped_a_program() -> None:
     cluster = shop(running_failure_strategy=RunningFailureStrategy.STOP_APPLICATION)
     cluster.report_states(WEB, LOCAL, S.EXITED, expected=False)
     cluster.execute_all()
-    assert [each.split(":")[1].split()[0] for each in warnings(cluster)] == ["db", "web"]
+    assert [each.split(":")[1].split()[0] for each in warnings(cluster)] == ["web", "db"]
     assert "STOP_APPLICATION" in warnings(cluster, DB)[0]
 
 

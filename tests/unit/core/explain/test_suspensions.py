@@ -158,7 +158,7 @@ def test_a_suspension_raises_an_alarm_whose_alert_names_the_cause() -> None:
     alarm = AlarmStatus("shop", AlarmState.DOWN)
     assert watch.assess(1, view, ()) == (alarm,)
 
-    alert = alarm_condition(alarm, cluster_summary(view, core.rules, ""), Cluster())
+    alert = alarm_condition(alarm, cluster_summary(view, core.rules, ""))
     assert alert.code == "programs_suspended"
     assert_mentions(alert.text, "alpha suspended shop:web", "20 s", "directors")
 

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import cache, partial
+from typing import Final
 
 from supvisors.core.explain.processes import copies, failing, hosts, outages, unready
 from supvisors.core.explain.processes.evidence import Evidence, has_failure
 from supvisors.core.explain.progress import is_left_out
 from supvisors.core.findings import Finding, ProblemCause
 from supvisors.core.reconciler.model import FAILURES, Cluster, Reason, SlotOutcome
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import in_order
 from supvisors.core.view import HELD, Intent
 from supvisors.domain.model import ApplicationStatus, HealthLevel, ProcessState
 from supvisors.domain.patterns import OWN_GROUPS
-from supvisors.domain.runs import ProgramKind
+from supvisors.domain.runs import CauseCode, ProgramKind
+
+_FAILING: Final = (ProblemCause.PROCESS_FAILED, ProblemCause.CRASH_LOOP, ProblemCause.UNHEALTHY)
 
 
 def process_findings(
@@ -47,12 +51,31 @@ def process_findings(
     for finding in found:
         recovery = None if finding.has_moved else recovering.get(finding.subject)
         is_down = recovery is not None and recovery.impact is HealthLevel.DOWN
-        yield finding._replace(impact=HealthLevel.DOWN) if is_down else finding
-    yield from (recovering[subject] for subject in sorted(recovering.keys() - explained))
+        impact = HealthLevel.DOWN if is_down else finding.impact
+        yield _with_circumstances(evidence, finding._replace(impact=impact))
+    for subject in sorted(recovering.keys() - explained):
+        yield _with_circumstances(evidence, recovering[subject])
     yield from hosts.unreachable(evidence)
     yield from in_stall
     yield from copies.splits(evidence)
     yield from failing.memory_restarts(evidence)
+
+
+def _with_circumstances(evidence: Evidence, finding: Finding) -> Finding:
+    """Add the facts by which another problem may explain a finding."""
+    process = evidence.processes.find(finding.namespec)
+    if process is None or process.newest is None:
+        return finding
+
+    # No database explains an operator's stop, a second copy or a process that does not stop.
+    lacks = []
+    is_stopped = not process.alive and process.cause.code is CauseCode.OPERATOR
+    if finding.cause in _FAILING and not is_stopped:
+        for entry in entries_of(process.namespec, process.rule):
+            lacks += evidence.views.unready_programs(entry)
+
+    was_shut_down = process.cause.code is CauseCode.SHUTDOWN
+    return finding._replace(lacks=tuple(lacks), was_shut_down=was_shut_down)
 
 
 def _serving_pools(evidence: Evidence, application: str) -> set[str]:

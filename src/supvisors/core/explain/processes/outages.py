@@ -45,6 +45,7 @@ def outage(
     """Return the finding for a process that runs nowhere, or None if that is intended."""
     name = process.namespec
     warning = None
+    needs_master = False
     is_running = application is not None and application.state is ApplicationState.RUNNING
 
     if not outcomes and held is None and _needs_replicas(evidence, process):
@@ -59,6 +60,7 @@ def outage(
         warning = keeps_failing(cluster, retried[0])
     elif found := _down(evidence, cluster, process, outcomes, held, has_failure(application)):
         reason = found[0]
+        needs_master = held is None and not _has_failed(process)
         why = with_details(reason, texts.status_details(outcomes[0]) if outcomes else "")
         warning = Notice("process_down", f"{name} is {evidence.state(process)}: {why}", found[1])
     elif is_running and held is None and any(map(evidence.has_quit, outcomes)):
@@ -82,15 +84,25 @@ def outage(
     return about(process, cause, "is down", warning, reason, last, actions)._replace(
         impact=evidence.impact(process, application),
         is_down=True,
-        blocked_by=next(
-            (
-                each.status.subject
-                for each in outcomes
-                if each.status.state is State.BLOCKED or each.status.reason is Reason.HALTED
-            ),
-            "",
-        ),
+        blocked_by=_blocker(evidence, outcomes),
+        needs_master=needs_master,
     )
+
+
+def _blocker(evidence: Evidence, outcomes: Sequence[SlotOutcome]) -> str:
+    """Return the process whose failure keeps these slots from starting, or ''."""
+    for status in (each.status for each in outcomes):
+        # An entry of `requires` can name a whole application.
+        if status.state is State.BLOCKED and status.reason is Reason.REQUIREMENT:
+            return min(evidence.views.unready_programs(status.subject), default="")
+        if status.state is State.BLOCKED or status.reason is Reason.HALTED:
+            return status.subject
+    return ""
+
+
+def _has_failed(process: Process) -> bool:
+    status = process.status
+    return status is not None and (status.state is ProcessState.FATAL or not status.expected_exit)
 
 
 def _awaited(
