@@ -12,7 +12,7 @@ from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain import texts
 from supvisors.core.explain.jobs import describe_job
 from supvisors.core.explain.plans import Plans
-from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
+from supvisors.core.explain.processes.evidence import Evidence
 from supvisors.core.explain.progress import ProgressTracker
 from supvisors.core.explain.standbys import StandbyViews
 from supvisors.core.explain.suspensions import Suspensions
@@ -38,6 +38,7 @@ from supvisors.core.reconciler.model import (
     State,
 )
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
+from supvisors.core.reconciler.requires import Standing
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import LostHostState, Process
@@ -82,7 +83,7 @@ class Views:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
         jobs: returns the statuses of the scheduled jobs.
-        diagnosis, standbys, suspensions: the sources of the warnings.
+        evidence, standbys, suspensions: the sources of the warnings.
         revision: increases whenever an outcome, a deployment or `is_current` changes.
     """
 
@@ -105,7 +106,7 @@ class Views:
 
         self._progress = ProgressTracker(shared, desired)
         self._plans = Plans(shared.outbox)
-        self.diagnosis = ProcessDiagnosis(shared, self)
+        self.evidence = Evidence(shared, self)
         self.standbys = StandbyViews(slots, control_loop)
         self.suspensions = Suspensions(shared)
 
@@ -513,6 +514,11 @@ class Views:
         reason = status.reason.value
         unmet = tuple(each.entry for each in outcome.slot.unmet if not each.is_expected)
         return SlotStatus(replica, status.state, reason, text, hint, status.subject, details, unmet)
+
+    def unready_programs(self, entry: str) -> list[str]:
+        """Return the programs because of which an entry of `requires` is not met."""
+        index = self._control_loop.requirements.index
+        return [] if index.of(entry) is Standing.MET else sorted(index.deciding(entry))
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)
