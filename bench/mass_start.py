@@ -24,7 +24,7 @@ from tests.support.core import large
 if TYPE_CHECKING:
     from supvisors.core.protocol.inputs import Input
     from supvisors.core.protocol.outputs import Output
-    from supvisors.domain.model import ApplicationRule
+    from supvisors.domain.rules import ApplicationRule
 
 #: With `spread`, this many hosts have the same programs, each of which runs once.
 POOL = 100

@@ -7,7 +7,8 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy, Timing
+from supvisors.domain.process_info import Timing
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action, Result
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world

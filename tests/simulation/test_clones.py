@@ -10,10 +10,7 @@ from supvisors.core.cluster.identity import NameHolders
 from supvisors.core.protocol.inputs import MasterRequest, NameMessageReceived
 from supvisors.core.protocol.messages import NameClaim
 from supvisors.core.protocol.records import Machine
-from supvisors.domain.model import (
-    AddressState,
-    Topology,
-)
+from supvisors.domain.model import AddressState, Topology
 from tests.support.core.commands import command_for
 from tests.support.sim.clone_world import DIRECTORS, MESH, NATS, STAR, CloneWorld, agent_of, runs_db
 from tests.support.sim.faults import Fault

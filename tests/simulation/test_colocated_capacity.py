@@ -7,7 +7,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy, StartingStrategy
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario

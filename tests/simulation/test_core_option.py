@@ -7,7 +7,7 @@ from typing import Final
 import pytest
 
 from supvisors.core import PeerLimits
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action
 from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.scripted_world import ScriptedWorld

@@ -11,7 +11,8 @@ from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.protocol.inputs import Input, MasterRequest, RecoverQuorum
 from supvisors.core.protocol.outputs import CompleteRequest, LogEntry, Output
 from supvisors.core.protocol.records import DIRECTORS_KEY
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import Topology
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import NEVER
 from tests.support.core.commands import command_for
 from tests.support.sim.faults import NAMES, Plan

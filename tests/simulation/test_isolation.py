@@ -8,7 +8,8 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, Timing
+from supvisors.domain.process_info import Timing
+from supvisors.domain.rules import ProcessRule
 from supvisors.rules import parse_rules
 from tests.support.checker.history import Run
 from tests.support.sim.faults import NAMES, Fault

@@ -8,7 +8,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import STABLE_S
 from tests.support.checker.history import NEVER
 from tests.support.sim.faults import Fault

@@ -11,8 +11,9 @@ import pytest
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
 from supvisors.core.reconciler import move_after, moves, placement
-from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule, Topology
-from supvisors.domain.model import RunningFailureStrategy as Strategy
+from supvisors.domain.model import Topology
+from supvisors.domain.rules import ConciliationStrategy, Distribution, ProcessRule
+from supvisors.domain.rules import RunningFailureStrategy as Strategy
 from supvisors.supervision.runs import health, tracker
 from tests.support.checker.history import Action
 from tests.support.checker.report import Property

@@ -14,7 +14,8 @@ import pytest
 from supvisors.core import Core, PeerLimits
 from supvisors.core.protocol.inputs import Input, NatsLink, SnapshotReceived, Wake
 from supvisors.core.protocol.outputs import Output
-from supvisors.domain.model import AddressState, ApplicationRule, ProcessRule, Topology
+from supvisors.domain.model import AddressState, Topology
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.checker.history import Action
 from tests.support.sim.faults import NAMES, Fault, Plan
 from tests.support.sim.invariant import InvariantError

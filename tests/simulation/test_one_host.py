@@ -13,12 +13,8 @@ from supvisors.api.table import SPECS
 from supvisors.core import PeerLimits
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.outputs import CompleteRequest, Output
-from supvisors.domain.model import (
-    ApplicationRule,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ProcessState
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.command_requests import request_of
 from tests.support.messages import assert_mentions
 from tests.support.sim.faults import Plan

@@ -8,7 +8,8 @@ from typing import Any, Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.domain.model import ProcessRule, ProcessState, RunningFailureStrategy
+from supvisors.domain.model import ProcessState
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action
 from tests.support.sim import mutants
 from tests.support.sim.faults import Fault

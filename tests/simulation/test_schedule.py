@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from supvisors.core.protocol.records import ApplicationRecord, Assignment, JobRecord, slot_key
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.rules import ProcessRule
 from tests.support.sim.faults import Fault
 from tests.support.sim.scenarios import Scenario
 from tests.support.sim.workload import Program

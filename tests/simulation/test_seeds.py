@@ -8,7 +8,7 @@ from itertools import count, islice
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.simulation.__main__ import main
 from tests.support.checker.history import NEVER, Action, Result
 from tests.support.checker.report import Exemption

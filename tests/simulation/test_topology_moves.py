@@ -9,15 +9,8 @@ from itertools import permutations
 import pytest
 
 from supvisors.core.protocol.records import ApplicationRecord
-from supvisors.domain.model import (
-    AddressState,
-    ApplicationRule,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-    SupvisorsState,
-    Topology,
-)
+from supvisors.domain.model import AddressState, ProcessState, SupvisorsState, Topology
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.checker.history import NEVER, Action
 from tests.support.sim.faults import NAMES

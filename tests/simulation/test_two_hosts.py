@@ -11,8 +11,10 @@ import pytest
 from supvisors.core import PeerLimits
 from supvisors.core.protocol.inputs import RecoverQuorum
 from supvisors.core.protocol.records import JobResult
-from supvisors.domain.model import ProcessInfo, ProcessRule, ProcessState, RunningFailureStrategy
+from supvisors.domain.model import ProcessState
 from supvisors.domain.notice import WITNESS_NOTE
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Action
 from tests.support.sim.faults import Fault, Plan
 from tests.support.sim.scenarios import Scenario

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Action
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world

@@ -10,7 +10,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     MOVE_AFTER_S,
     ApplicationRule,
     Failover,

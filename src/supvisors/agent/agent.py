@@ -20,9 +20,9 @@ import zmq
 from supvisors import __version__
 from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
-from supvisors.agent.handlers.control import HTTP_SERVER
 from supvisors.agent.handlers.queries import cluster_summary, metrics
-from supvisors.agent.handlers.rules_update import adopt_rules
+from supvisors.agent.handlers.rules_apply import adopt_rules
+from supvisors.agent.handlers.targets import HTTP_SERVER
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.machine.own_machine import OwnMachine
 from supvisors.agent.machine.statistics import LocalStatistics
@@ -85,8 +85,9 @@ from supvisors.core.view import ProcessExplanation
 from supvisors.daemon.file_limit import near_limits
 from supvisors.daemon.log import Log
 from supvisors.daemon.receive_guard import ReceiveGuard
-from supvisors.domain.model import PRESENT_STATES, ProcessInfo, ProcessState, Topology
+from supvisors.domain.model import PRESENT_STATES, ProcessState, Topology
 from supvisors.domain.notice import Notice
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Instructions
 from supvisors.domain.sections import GroupSections
 from supvisors.publisher import HOST

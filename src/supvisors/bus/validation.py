@@ -56,13 +56,8 @@ from supvisors.core.protocol.records import (
     TableRecord,
     VoterRecord,
 )
-from supvisors.domain.model import (
-    DIRECTORS_MAX,
-    PID_STATES,
-    ExitFacts,
-    ProcessInfo,
-    ProcessState,
-)
+from supvisors.domain.model import DIRECTORS_MAX, PID_STATES, ExitFacts, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     CONCLUDED_PHASES,

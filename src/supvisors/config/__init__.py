@@ -9,14 +9,8 @@ from supvisors.config.digests import digests, shared_options
 from supvisors.config.locate import Where, locate, locate_in_files
 from supvisors.config.problem import ConfigError, ConfigProblem
 from supvisors.config.settings import Settings, parse_settings
-from supvisors.config.table import (
-    BUS_PORT_OFFSETS,
-    EVENT_HOST,
-    OPTIONS,
-    PROBE_PORT_OFFSET,
-    Option,
-)
-from supvisors.domain.model import ConciliationStrategy, StartingStrategy
+from supvisors.config.table import BUS_PORT_OFFSETS, EVENT_HOST, OPTIONS, PROBE_PORT_OFFSET, Option
+from supvisors.domain.rules import ConciliationStrategy, StartingStrategy
 
 __all__ = [
     "BUS_PORT_OFFSETS",

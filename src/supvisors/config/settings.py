@@ -24,13 +24,8 @@ from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError, ConfigProblem
 from supvisors.config.reading import SectionReader
 from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
-from supvisors.domain.model import (
-    DIRECTORS_MAX,
-    ConciliationStrategy,
-    ExtraArgs,
-    StartingStrategy,
-    Topology,
-)
+from supvisors.domain.model import DIRECTORS_MAX, Topology
+from supvisors.domain.rules import ConciliationStrategy, ExtraArgs, StartingStrategy
 from supvisors.supervision.state_dir import SYSTEM_DIRECTORY
 
 _NATS_OPTIONS: Final = ("name", "credentials", "cert", "key", "ca")

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.config.cluster import CLUSTER_NAME, MESH, read_cluster, read_cluster_name
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     LABEL_LENGTH_MAX,
     LABEL_PREFIX,
     LABELS_MAX,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.domain.model import ConciliationStrategy, ExtraArgs
 from supvisors.domain.patterns import HINT, PatternError
+from supvisors.domain.rules import ConciliationStrategy, ExtraArgs
 
 NO_CONFLICT: Final = (
     "there is no conflict to resolve: no process runs on more hosts than its rule allows"

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.protocol.records import RulesRecord
-from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import GroupRule
 
 _NO_APPLICATION_RULE: Final = ApplicationRule()

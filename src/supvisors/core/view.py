@@ -15,16 +15,15 @@ from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import (
     AddressStatus,
-    ApplicationRule,
     ApplicationStatus,
     HealthStatus,
-    ProcessRule,
     ProcessStatus,
     SupvisorsState,
     SupvisorsStatus,
-    Transition,
 )
 from supvisors.domain.notice import Notice
+from supvisors.domain.process_info import Transition
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 
 IntentState = Literal["auto", "started", "stopped", "disabled", "surplus", "drained"]
 #: The intents that keep a process from starting.

@@ -7,13 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from supvisors.domain.model import (
-    AlarmState,
-    Body,
-    HealthState,
-    ProcessFacts,
-    ProcessStatus,
-)
+from supvisors.domain.model import AlarmState, Body, HealthState, ProcessFacts, ProcessStatus
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import encode_statuses, process_item

@@ -5,7 +5,7 @@ from __future__ import annotations
 import graphlib
 from collections.abc import Iterator, Mapping, Sequence
 
-from supvisors.domain.model import ALL_ADDRESSES, SELECTORS, Addresses, is_label
+from supvisors.domain.rules import ALL_ADDRESSES, SELECTORS, Addresses, is_label
 
 #: The entries of each alias, as they are written in the file.
 Aliases = Mapping[str, Sequence[str]]

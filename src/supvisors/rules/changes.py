@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Iterator
 from enum import Enum
 
-from supvisors.domain.model import ApplicationRule, Check, ExtraArgs, Failover, ProcessRule
+from supvisors.domain.rules import ApplicationRule, Check, ExtraArgs, Failover, ProcessRule
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program

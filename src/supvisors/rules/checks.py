@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
 from supvisors.config.table import OptionKind
-from supvisors.domain.model import Check, CheckKind
+from supvisors.domain.rules import Check, CheckKind
 from supvisors.rules.diagnostics import Diagnostics, OptionLine, join
 from supvisors.rules.table import integer
 

@@ -14,15 +14,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from supvisors.domain.model import (
-    ApplicationRule,
-    Check,
-    Distribution,
-    ProcessRule,
-    application_index,
-    is_label,
-)
+from supvisors.domain.model import application_index
 from supvisors.domain.patterns import OWN_GROUPS, Matcher, compile_pattern
+from supvisors.domain.rules import ApplicationRule, Check, Distribution, ProcessRule, is_label
 from supvisors.domain.runs import GroupRule
 from supvisors.rules.addresses import is_name
 from supvisors.rules.self_fence import AUTO, DEFAULT_AUTO_S

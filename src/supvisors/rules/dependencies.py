@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from supvisors.domain.model import ProcessRule, StartingFailureStrategy
+from supvisors.domain.rules import ProcessRule, StartingFailureStrategy
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.diagnostics import Diagnostics, join
 

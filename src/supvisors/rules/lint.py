@@ -7,8 +7,9 @@ from typing import Final
 
 from supvisors.config import ConfigProblem
 from supvisors.domain.formula import parse_formula
-from supvisors.domain.model import NO_INDEX, is_label
+from supvisors.domain.model import NO_INDEX
 from supvisors.domain.patterns import compile_pattern
+from supvisors.domain.rules import is_label
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.diagnostics import Diagnostics, in_file_order, join, name_hint
 

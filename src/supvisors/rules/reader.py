@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from supvisors.domain import patterns
-from supvisors.domain.model import SELECTORS, Addresses, CheckKind
+from supvisors.domain.rules import SELECTORS, Addresses, CheckKind
 from supvisors.rules.addresses import cycles, expand, is_name, normalize
 from supvisors.rules.checks import CHECK_ELEMENTS, read_check
 from supvisors.rules.diagnostics import Diagnostics, file_of, join, name_hint

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     ALL_ADDRESSES,
     MOVE_AFTER_S,
     ApplicationRule,

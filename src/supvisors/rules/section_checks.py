@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from supvisors.config import ConfigProblem
-from supvisors.domain.model import Check, ProcessRule
+from supvisors.domain.rules import Check, ProcessRule
 from supvisors.domain.sections import CHECK_OPTIONS, LoadedChecks, Section
 from supvisors.rules.diagnostics import Diagnostics
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Final
 
-from supvisors.domain.model import CheckKind
+from supvisors.domain.rules import CheckKind
 from supvisors.domain.sections import GroupSections, Section, check_arguments
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.diagnostics import Diagnostics, OptionLine

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
-from supvisors.domain.model import ApplicationRule, CheckKind, ProcessRule
 from supvisors.domain.name_lists import abridged, in_words
 from supvisors.domain.permits import Fencing
+from supvisors.domain.rules import ApplicationRule, CheckKind, ProcessRule
 from supvisors.domain.runs import FENCE_MARGIN, ProgramKind, StartMode
 from supvisors.domain.sections import StartModes
 

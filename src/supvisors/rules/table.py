@@ -13,7 +13,9 @@ from typing import Any, Final
 
 from supvisors.config.table import OptionKind
 from supvisors.domain.formula import parse_formula
-from supvisors.domain.model import (
+from supvisors.domain.name_lists import in_words
+from supvisors.domain.patterns import PatternError, compile_pattern
+from supvisors.domain.rules import (
     SELECTORS,
     Distribution,
     ExtraArgs,
@@ -22,8 +24,6 @@ from supvisors.domain.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
-from supvisors.domain.name_lists import in_words
-from supvisors.domain.patterns import PatternError, compile_pattern
 from supvisors.domain.runs import SELF_FENCE_MAX_S
 from supvisors.domain.schedule import next_due_s
 from supvisors.rules.self_fence import AUTO, SUSPEND

@@ -102,15 +102,15 @@ def test_status_gives_one_warning_for_the_loss_of_hosts(hosts: LiveCluster) -> N
     assert shown.count("warning: ") == 1
     wait_answer(hosts, "why shop", "shop is running on beta.*if beta fails, shop stays down")
 
-    hosts.by_name["gamma"].ctl("shutdown")
-    cause = "because only 1 of 3 hosts is running"
-    shown = wait_answer(hosts, "status", rf"shop is down, {cause}\. Start alpha or gamma\.\n")
+    hosts.kill_host("gamma")
+    cause = "because only 1 of 3 hosts can be reached"
+    shown = wait_answer(hosts, "status", f"shop is not running here, {cause}")
     assert shown.count("warning: ") == 1
     assert answer(hosts, "status --all").count("warning: ") > 3
-    wait_answer(hosts, "why shop", f"shop is down.*stopped itself on beta.*{cause}")
+    wait_answer(hosts, "why shop", f".*stopped itself on beta.*{cause}")
 
     # The missing hosts do not explain a program that fails by itself.
     answer(hosts, "start tool --here", status=1)
     shown = wait_answer(hosts, "status", ".*warning: tool:tool is FATAL")
-    assert shown.startswith("shop is down, because")
+    assert shown.startswith("shop is not running here, because")
     assert "exit code 1" in answer(hosts, "why tool")

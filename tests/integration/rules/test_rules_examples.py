@@ -19,7 +19,7 @@ from lxml import etree
 
 from supvisors.cli.demo import shop
 from supvisors.cli.setup import supervisor_conf
-from supvisors.domain.model import CheckKind
+from supvisors.domain.rules import CheckKind
 from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS, RULE_OPTIONS
 from supvisors.rules import ClusterRules, parse_rules
 from supvisors.rules.diagnostics import Diagnostics

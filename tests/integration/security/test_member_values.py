@@ -11,7 +11,8 @@ import pytest
 
 from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.records import HostRecord
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import PROGRAMS_MAX
 from supvisors.storage.record_file import REPORTS, StateFile
 from supvisors.storage.table_file import TableFile

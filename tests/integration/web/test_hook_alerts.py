@@ -8,10 +8,7 @@ from typing import Any
 import pytest
 
 from supvisors.daemon.log import Log
-from supvisors.domain.model import (
-    ProcessState,
-    ProcessStatus,
-)
+from supvisors.domain.model import ProcessState, ProcessStatus
 from supvisors.domain.notice import Notice, by_id
 from supvisors.web.hooks.notification import Notification
 from supvisors.web.hooks.queue import HookBacklog, HookQueue

@@ -4,12 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import (
-    ApplicationState,
-    ApplicationStatus,
-    HealthState,
-    HealthStatus,
-)
+from supvisors.domain.model import ApplicationState, ApplicationStatus, HealthState, HealthStatus
 from tests.support.web.hooks import CRASH, Receiver
 
 DAY_S = 86_400

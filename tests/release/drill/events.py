@@ -20,7 +20,7 @@ from functools import partial
 import psutil
 
 from supvisors.core.reconciler.move_after import PROVEN_AFTER_S
-from supvisors.domain.model import MOVE_AFTER_S
+from supvisors.domain.rules import MOVE_AFTER_S
 from tests.release.drill.cluster import RECOVERY_S, DrillCluster, wait_until
 from tests.release.drill.observer import UNIT_CGROUP, copies_on
 from tests.support.debian.hosts import Host

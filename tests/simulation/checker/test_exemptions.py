@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.rules import ConciliationStrategy
 from tests.support.checker.builder import Builder, rule
 from tests.support.checker.history import (
     Action,

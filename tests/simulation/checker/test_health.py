@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import Check, CheckKind
+from supvisors.domain.rules import Check, CheckKind
 from tests.support.checker.builder import Builder, rule
 from tests.support.checker.history import NEVER, Action, Ending, Interval
 

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ApplicationRule, Check, CheckKind, Distribution, ProcessRule
+from supvisors.domain.rules import ApplicationRule, Check, CheckKind, Distribution, ProcessRule
 from tests.support.checker.builder import Builder, rule, with_rule
 from tests.support.checker.history import NEVER, Action, Ending, Interval, Origin
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import ApplicationRule, Distribution
+from supvisors.domain.rules import ApplicationRule, Distribution
 from tests.support.checker.builder import HOSTS, Builder, rule, with_rule
 from tests.support.checker.history import Action, Ending, Section
 

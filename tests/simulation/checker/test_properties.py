@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
     Distribution,

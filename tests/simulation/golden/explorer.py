@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.reconcile import reconcile
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.simulation.golden.steps import Reconcile
 from tests.simulation.golden.world import Program, ViolationError, World
 

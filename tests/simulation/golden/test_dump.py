@@ -7,7 +7,7 @@ import pytest
 from supvisors.agent.dump import Dump, write_dump
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Application, Cluster, Host, Slot
-from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.dump import DumpError, read_dump
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.core.reconciler.model import Application, Cluster, Result, Slot
 from supvisors.core.reconciler.reconcile import reconcile
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from supvisors.domain.runs import Phase
 from tests.simulation.golden.explorer import APPLICATIONS, EVENTS, Search, explore
 from tests.simulation.golden.world import ViolationError

@@ -14,7 +14,7 @@ from typing import Any, Literal, TypeVar
 
 from supvisors.core.protocol.records import RULES, ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Application, Cluster, Command, Host, HostState, Slot
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,

@@ -17,10 +17,10 @@ from supvisors.domain.model import (
     AlarmStatus,
     ApplicationStatus,
     ProcessEvent,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
 )
+from supvisors.domain.rules import ProcessRule
 from tests.simulation.pairs.files import JOB, RELEASED, STORE, WEB, WORKERS, Release
 from tests.simulation.pairs.hosts import HOSTS, ConfiguredHost, key_of
 from tests.support.bus.memory_bus import Network

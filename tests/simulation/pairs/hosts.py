@@ -18,7 +18,8 @@ from supvisors.config import HostFacts, Settings
 from supvisors.core.protocol.inputs import LocalResult, ProcessChanged, TapRecord
 from supvisors.core.protocol.outputs import Persist, PersistRules, RunLocal
 from supvisors.core.rulebook import RuleBook, RulesParser, RulesRestorer
-from supvisors.domain.model import HealthState, ProcessInfo, ProcessState, Timing
+from supvisors.domain.model import HealthState, ProcessState
+from supvisors.domain.process_info import ProcessInfo, Timing
 from supvisors.domain.runs import Defect
 from supvisors.plugin.config.config_hook import index_of, section_of
 from supvisors.plugin.config.definitions import digest_of

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from supvisors.agent import handlers
 from supvisors.agent.handlers import CommandContext, CommandRejectedError
-from supvisors.agent.handlers.rules_update import adopt_rules
+from supvisors.agent.handlers.rules_apply import adopt_rules
 from supvisors.agent.serving.command_runner import MASTER_POLL_S, MASTER_WAIT_S, VERIFY_POLL_S
 from supvisors.core.protocol.inputs import Input, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest

@@ -15,7 +15,8 @@ from typing import Final
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.protocol.inputs import Input, SetFence
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
-from supvisors.domain.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
+from supvisors.domain.model import AddressStatus, ProcessState, SupvisorsStatus
+from supvisors.domain.process_info import ProcessInfo
 from tests.support.bus.memory_bus import Network
 from tests.support.sim.host import Agent, Host, Setting
 from tests.support.sim.liveness import POLL_INTERVAL_S, SimulatedProbes

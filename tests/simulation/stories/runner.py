@@ -22,12 +22,12 @@ from supvisors.domain.model import (
     ExitFacts,
     HealthStatus,
     ProcessEvent,
-    ProcessInfo,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
     SupvisorsStatus,
 )
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.taps import PATIENT, Tap, as_received
 

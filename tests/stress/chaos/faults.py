@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from tests.stress.chaos.workload import NOT_RESTARTED, SERVICES
 from tests.support.checker.failures import RESTARTING
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.domain.model import RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy, StartingFailureStrategy
 from tests.stress.chaos.commands import RpcAction, calm_commands, storm_commands
 from tests.stress.chaos.workload import APPLICATIONS, PROGRAMS, configuration
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from tests.stress.chaos.commands import PlannedCommand, RpcAction
 from tests.stress.chaos.faults import Kind, LastingFault
 from tests.stress.chaos.host import send

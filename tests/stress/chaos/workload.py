@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
-from supvisors.domain.model import ConciliationStrategy, RunningFailureStrategy
+from supvisors.domain.rules import ConciliationStrategy, RunningFailureStrategy
 from supvisors.rules import parse_rules
 from tests.support.checker.history import Configuration, Deadlines, application_of
 

@@ -33,7 +33,7 @@ from supvisors.agent.supervisord.tap_frames import CallFrame, decode_command
 from supvisors.core.protocol.inputs import Started
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import CompleteRequest
-from supvisors.domain.model import ApplicationRule
+from supvisors.domain.rules import ApplicationRule
 from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface

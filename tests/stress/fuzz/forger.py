@@ -37,7 +37,8 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.messages import Call, CallResult, HistoryQuery, HostSets, NameClaim
 from supvisors.core.protocol.records import Machine
 from supvisors.daemon.log import Log
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run
 from tests.support.bus.anything import Anything, type_hints
 from tests.support.live.members import Member

@@ -15,14 +15,13 @@ from supvisors.domain.model import (
     AddressStatus,
     ApplicationState,
     ApplicationStatus,
-    ConciliationStrategy,
     ProcessState,
     ProcessStatus,
-    StartingStrategy,
     SupvisorsState,
     SupvisorsStatus,
 )
 from supvisors.domain.notice import Notice
+from supvisors.domain.rules import ConciliationStrategy, StartingStrategy
 
 ALPHA = AddressStatus("alpha", AddressState.RUNNING, 1_769_860_800_123, 1_769_860_800_124, 10)
 BETA = AddressStatus("beta", AddressState.SILENT)

@@ -18,11 +18,7 @@ from supvisors.core.rulebook import NO_RULES
 from supvisors.core.view import ReachableDirector
 from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.log import Log
-from supvisors.domain.model import (
-    ApplicationState,
-    ApplicationStatus,
-    SupvisorsState,
-)
+from supvisors.domain.model import ApplicationState, ApplicationStatus, SupvisorsState
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService

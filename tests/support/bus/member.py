@@ -51,13 +51,9 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.outputs import SendCall as Ask_
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
-from supvisors.domain.model import (
-    ConciliationStrategy,
-    ProcessEvent,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-)
+from supvisors.domain.model import ProcessEvent, ProcessState
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ConciliationStrategy, ProcessRule
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
 from tests.support.bus.anything import Anything

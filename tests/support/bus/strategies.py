@@ -66,16 +66,9 @@ from supvisors.core.protocol.records import (
     Machine,
     RulesRecord,
 )
-from supvisors.domain.model import (
-    PID_STATES,
-    ConciliationStrategy,
-    ExitFacts,
-    ProcessEvent,
-    ProcessInfo,
-    ProcessState,
-    SupvisorsState,
-    Timing,
-)
+from supvisors.domain.model import PID_STATES, ExitFacts, ProcessEvent, ProcessState, SupvisorsState
+from supvisors.domain.process_info import ProcessInfo, Timing
+from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     SELF_FENCE_MAX_S,

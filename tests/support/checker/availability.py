@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final
 
-from supvisors.domain.model import ConciliationStrategy, StartingStrategy
+from supvisors.domain.rules import ConciliationStrategy, StartingStrategy
 from tests.support.checker.causes import Causes, Kind, stops_application
 from tests.support.checker.convergence import follows_unfinished_update, is_held_up
 from tests.support.checker.failures import RESTARTING, conciliations, may_be_given_up

@@ -5,11 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from supvisors.domain.model import (
-    ApplicationRule,
-    ProcessRule,
-    RunningFailureStrategy,
-)
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.check import check
 from tests.support.checker.history import (
     NEVER,

@@ -12,7 +12,7 @@ from enum import Enum, auto
 from itertools import pairwise
 from typing import Final
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     ConciliationStrategy,
     RunningFailureStrategy,
     StartingFailureStrategy,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     ConciliationStrategy,
     RunningFailureStrategy,
     StartingFailureStrategy,

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.domain.model import START_ALLOWANCE_S, ConciliationStrategy, RunningFailureStrategy
+from supvisors.domain.rules import START_ALLOWANCE_S, ConciliationStrategy, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Action, Ending, FaultKind, Origin, Run
 from tests.support.checker.report import Exemption
 from tests.support.checker.slots import HistoryView, Slot

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.rules import ProcessRule
 from tests.support.checker.causes import Causes, Kind
 from tests.support.checker.failures import may_restart
 from tests.support.checker.history import (

@@ -13,11 +13,10 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
-from supvisors.domain.model import (
-    FAILED_HEALTH,
+from supvisors.domain.model import FAILED_HEALTH, HealthState
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
-    HealthState,
     ProcessRule,
     StartingStrategy,
 )

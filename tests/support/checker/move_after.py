@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final
 
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from tests.support.checker.failures import RESTARTING, WORKED_S, is_new_place, proof_time_s
 from tests.support.checker.history import NEVER, Ending, Run
 from tests.support.checker.report import Property, Report, Violation

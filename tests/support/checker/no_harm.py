@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from tests.support.checker.causes import Cause, Causes, Kind
 from tests.support.checker.failures import has_worked, is_new_place, lasting_hangs
 from tests.support.checker.history import Ending, Origin, Run, application_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
-from supvisors.domain.model import StartingFailureStrategy
+from supvisors.domain.rules import StartingFailureStrategy
 from tests.support.checker.causes import ORDERED, Cause, Causes, Kind
 from tests.support.checker.failures import HOST_ENDINGS, may_restart, must_restart
 from tests.support.checker.history import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.domain.model import RunningFailureStrategy, StartingStrategy
+from supvisors.domain.rules import RunningFailureStrategy, StartingStrategy
 from tests.support.checker.causes import Causes, Kind
 from tests.support.checker.history import NEVER, Action, Command, Ending, Run
 from tests.support.checker.report import Exemption, Property, Report, Violation

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     Distribution,
     ProcessRule,
     RunningFailureStrategy,

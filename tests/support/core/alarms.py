@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from supvisors.core.explain.health import AlarmWatch
-from supvisors.domain.model import AlarmStatus, ProcessRule
+from supvisors.domain.model import AlarmStatus
+from supvisors.domain.rules import ProcessRule
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.health import ELSEWHERE, REQUIRED
 from tests.support.core.readiness import started

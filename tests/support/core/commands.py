@@ -10,7 +10,7 @@ from supvisors.core import Core
 from supvisors.core.explain.dry_run import DryRunOutcome
 from supvisors.core.operators.command import Command, DesiredCommand
 from supvisors.core.operators.decoding import COMMANDS
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.rules import ConciliationStrategy
 
 
 def command_for(action: str, names: tuple[str, ...] = (), **fields: Any) -> Command:

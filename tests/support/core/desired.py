@@ -24,16 +24,9 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.domain.model import (
-    AddressState,
-    ApplicationRule,
-    ExtraArgs,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-    Topology,
-)
+from supvisors.domain.model import AddressState, ProcessState, Topology
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ExtraArgs, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import Instruction, Instructions, Origin, Phase, ProgramReport, Run
 from tests.support.core.fixed_rules import FixedRules
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from supvisors.domain.model import ApplicationRule, ProcessRule, is_label
+from supvisors.domain.rules import ApplicationRule, ProcessRule, is_label
 from supvisors.domain.runs import GroupRule
 
 _DEFAULT_APPLICATION = ApplicationRule()

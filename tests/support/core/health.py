@@ -11,8 +11,8 @@ from supvisors.agent.handlers.health import health_fields
 from supvisors.agent.handlers.queries import cluster_summary
 from supvisors.core import Core
 from supvisors.core.protocol.inputs import MasterRequest
-from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import CheckOutcome
 from tests.support.agent.contexts import context_for
 from tests.support.core.commands import command_for

@@ -35,14 +35,9 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
-from supvisors.domain.model import (
-    ApplicationRule,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-    SupvisorsState,
-)
+from supvisors.domain.model import ProcessState, SupvisorsState
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import RunCommand
 from tests.support.core.commands import command_for
 from tests.support.core.stage import acknowledgements

@@ -36,14 +36,9 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.domain.model import (
-    ApplicationRule,
-    ConciliationStrategy,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    Topology,
-)
+from supvisors.domain.model import ProcessState, Topology
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ConciliationStrategy, ProcessRule
 from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.taps import Tap

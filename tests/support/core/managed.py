@@ -27,15 +27,14 @@ from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import IntentState, ProcessExplanation
 from supvisors.domain.model import (
-    ApplicationRule,
     ApplicationStatus,
     ExitFacts,
-    ProcessInfo,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
     SupvisorsState,
 )
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import (
     BY_COMMAND,
     BY_NOTHING,

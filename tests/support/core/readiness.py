@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.domain.model import (
-    ProcessRule,
-)
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import CheckOutcome
 from tests.support.core.executing import ExecutingCluster
 

@@ -12,12 +12,12 @@ from supvisors.domain.model import (
     Body,
     HealthState,
     HealthStatus,
-    ProcessInfo,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
     SupvisorsStatus,
 )
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from tests.support.core.taps import Tap
 
 S = ProcessState

@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from supvisors.core.explain.health import assess_health
-from supvisors.domain.model import HealthLevel, ProcessInfo, Timing
+from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo, Timing
 from supvisors.domain.runs import ProgramKind
 from tests.support.core.managed import ManagedCluster, SentCommand
 from tests.support.rules.harness import book

@@ -6,9 +6,7 @@ from typing import Any
 
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Backup
-from supvisors.domain.model import (
-    ExitFacts,
-)
+from supvisors.domain.model import ExitFacts
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.commands import command_for
 from tests.support.core.managed import ManagedCluster

@@ -28,15 +28,9 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.core.protocol.messages import Heartbeat
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
-from supvisors.domain.model import (
-    Body,
-    ExitFacts,
-    HealthState,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    SupvisorsState,
-)
+from supvisors.domain.model import Body, ExitFacts, HealthState, ProcessState, SupvisorsState
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, ProcessCause, RunCommand
 from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.core.fixed_rules import FixedRules

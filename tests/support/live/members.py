@@ -55,13 +55,8 @@ from supvisors.core.protocol.outputs import (
 from supvisors.daemon.file_limit import raise_limit
 from supvisors.daemon.host_facts import host_facts
 from supvisors.daemon.log import Log
-from supvisors.domain.model import (
-    AddressState,
-    AddressStatus,
-    ProcessEvent,
-    ProcessInfo,
-    ProcessState,
-)
+from supvisors.domain.model import AddressState, AddressStatus, ProcessEvent, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
 from supvisors.storage.roster_file import initial_roster

@@ -36,7 +36,8 @@ from supvisors.core.protocol.messages import Digests
 from supvisors.core.protocol.outputs import FetchStream, SendHeartbeat, SendTableMessage
 from supvisors.daemon.file_limit import raise_limit
 from supvisors.daemon.log import Log
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.keys import Keys, KeyStore
 from tests.support.live.harness import LiveHost
 from tests.support.ports import free_port

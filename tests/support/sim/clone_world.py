@@ -8,14 +8,8 @@ from typing import Final
 from supvisors.core import PeerLimits
 from supvisors.core.protocol.inputs import Input, MasterRequest
 from supvisors.core.protocol.outputs import CompleteRequest, Output
-from supvisors.domain.model import (
-    AddressState,
-    ApplicationRule,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-    Topology,
-)
+from supvisors.domain.model import AddressState, ProcessState, Topology
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.core.commands import command_for
 from tests.support.sim.clones import Clone
 from tests.support.sim.faults import NAMES, Plan

@@ -19,7 +19,8 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.domain.model import AddressState, AddressStatus, ProcessInfo, ProcessState, Timing
+from supvisors.domain.model import AddressState, AddressStatus, ProcessState
+from supvisors.domain.process_info import ProcessInfo, Timing
 from supvisors.domain.runs import BY_AUTORESTART
 from tests.support.bus.memory_bus import Network
 from tests.support.sim.scheduler import Scheduler

@@ -14,7 +14,7 @@ from supvisors.core.deployment.deployments import Deployments
 from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.deployment.standbys import Standbys
 from supvisors.domain.deployments import DeploymentState, StepState
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.plugin.update.trial import Trial
 from tests.support.sim.faults import Fault
 from tests.support.sim.health import READINESS

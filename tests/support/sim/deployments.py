@@ -14,7 +14,7 @@ from typing import Final
 from supvisors.core import ClusterView, Policy
 from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.domain.deployments import DeploymentState, StepState
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Deployment, History, HostState, Release
 from tests.support.sim.faults import CALM_S, FIRST_FAULT_S, Plan
 from tests.support.sim.groups import GROUP

@@ -22,14 +22,13 @@ from supvisors.domain.model import (
     AddressState,
     ApplicationState,
     ApplicationStatus,
-    ConciliationStrategy,
     HealthState,
     HealthStatus,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
     SupvisorsState,
 )
+from supvisors.domain.rules import ConciliationStrategy, ProcessRule
 from supvisors.domain.runs import Instruction, Phase
 from tests.support.checker.history import NEVER, Ending, History, Origin, Run, application_of
 from tests.support.checker.slots import allowed_hosts

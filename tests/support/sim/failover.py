@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.rules import ProcessRule
 from supvisors.rules import parse_rules
 from tests.support.sim.workload import Workload
 

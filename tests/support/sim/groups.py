@@ -10,7 +10,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.domain.model import Timing
+from supvisors.domain.process_info import Timing
 from supvisors.domain.runs import ProgramKind
 from supvisors.rules import parse_rules
 from tests.support.sim.workload import Program, Workload

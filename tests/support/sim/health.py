@@ -11,13 +11,8 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Final
 
-from supvisors.domain.model import (
-    Check,
-    CheckKind,
-    HealthState,
-    ProcessRule,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import HealthState
+from supvisors.domain.rules import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import CheckOutcome, Run
 from tests.support.checker.history import NEVER
 from tests.support.sim.host import Agent, Host

@@ -78,7 +78,8 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
 from supvisors.core.rulebook import RuleBook, RulesParser, RulesRestorer
-from supvisors.domain.model import HealthState, ProcessInfo, Topology
+from supvisors.domain.model import HealthState, Topology
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.journal.recall import EventRing
 from supvisors.supervision.permits.issuer import StandingPermit
 from tests.support.bus.memory_bus import MemoryTransport

@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.domain.model import MOVE_AFTER_S, ProcessRule
+from supvisors.domain.rules import MOVE_AFTER_S, ProcessRule
 from tests.support.checker.history import application_of
 from tests.support.sim.workload import Workload
 

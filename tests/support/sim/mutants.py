@@ -33,12 +33,8 @@ from supvisors.core.protocol.outputs import (
 from supvisors.core.protocol.records import NO_CAUSE, RULES, CauseKind
 from supvisors.core.reconciler.model import Slot
 from supvisors.core.rulebook import RuleBook
-from supvisors.domain.model import (
-    ApplicationRule,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ProcessState
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import RunCommand
 from supvisors.supervision.runs.tracker import RunTracker
 

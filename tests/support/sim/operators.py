@@ -16,7 +16,7 @@ from supvisors.core.operators.command import AdministrativeCommand, DesiredComma
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.core.protocol.records import RulesRecord
-from supvisors.domain.model import ConciliationStrategy, StartingStrategy
+from supvisors.domain.rules import ConciliationStrategy, StartingStrategy
 from supvisors.domain.sections import GroupSections
 from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.checker.history import Action, Command, History, Result, application_of

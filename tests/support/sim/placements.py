@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.rules import Distribution, RunningFailureStrategy, StartingStrategy
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Host
 from tests.support.sim.workload import Workload

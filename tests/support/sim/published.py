@@ -22,11 +22,10 @@ from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     HealthState,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
-    RunningFailureStrategy,
 )
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.publisher.held_statuses import HeldStatuses
 from tests.support.checker.history import (
     NEVER,

@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.rules import ProcessRule
 from tests.support.checker.failures import RESTARTING
 from tests.support.checker.history import NEVER, Breakdown
 from tests.support.sim.faults import Fault, Plan

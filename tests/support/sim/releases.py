@@ -23,7 +23,8 @@ from supvisors.core.protocol.inputs import LocalResult, TapRecord
 from supvisors.core.protocol.outputs import RunLocal
 from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.deployments import StepCommand, StepState
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_UPDATE, Phase, ProcessCause, ProgramKind
 from supvisors.plugin.control.process_health import ProcessHealth
 from supvisors.plugin.update.group_update import GroupUpdate

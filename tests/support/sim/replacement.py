@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core import Core, PeerLimits
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import Topology
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action
 from tests.support.sim.faults import NAMES, Fault, Plan
 from tests.support.sim.runs import Outcome, run_world

@@ -12,7 +12,8 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import Core, PeerLimits
-from supvisors.domain.model import (
+from supvisors.domain.model import Topology
+from supvisors.domain.rules import (
     MOVE_AFTER_S,
     ApplicationRule,
     Distribution,
@@ -20,7 +21,6 @@ from supvisors.domain.model import (
     ProcessRule,
     RunningFailureStrategy,
     StartingStrategy,
-    Topology,
 )
 from supvisors.domain.runs import ProgramKind
 from tests.support.checker.history import NEVER, Action, application_of

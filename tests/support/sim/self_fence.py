@@ -6,13 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core import PeerLimits
-from supvisors.domain.model import (
-    ApplicationRule,
-    Failover,
-    ProcessRule,
-    RunningFailureStrategy,
-    Topology,
-)
+from supvisors.domain.model import Topology
+from supvisors.domain.rules import ApplicationRule, Failover, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Ending
 from tests.support.sim.faults import NAMES, Fault, Plan
 from tests.support.sim.runs import run_world

@@ -32,10 +32,10 @@ from supvisors.domain.model import (
     ApplicationStatus,
     HealthStatus,
     ProcessEvent,
-    ProcessInfo,
     ProcessStatus,
     SupvisorsStatus,
 )
+from supvisors.domain.process_info import ProcessInfo
 
 
 def short(value: object) -> str:

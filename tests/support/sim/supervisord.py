@@ -15,7 +15,8 @@ from random import Random
 from typing import Final, Literal
 
 from supvisors.core.protocol.inputs import ProcessChanged, ProcessListLoaded, TapRecord
-from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState
+from supvisors.domain.model import ExitFacts, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import (
     BY_AUTORESTART,
     BY_AUTOSTART,

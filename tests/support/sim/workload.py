@@ -10,15 +10,14 @@ from typing import Final, Literal
 
 from supvisors.core import Policy
 from supvisors.core.rulebook import RuleBook
-from supvisors.domain.model import (
-    DEFAULT_TIMING,
+from supvisors.domain.process_info import DEFAULT_TIMING, Timing
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
     StartingStrategy,
-    Timing,
 )
 from supvisors.domain.runs import ProgramKind
 from tests.support.core.fixed_rules import FixedRules

@@ -7,11 +7,7 @@ from collections.abc import Iterable
 import msgspec
 
 from supvisors.config.hooks import parse_hook
-from supvisors.domain.model import (
-    Body,
-    ProcessState,
-    ProcessStatus,
-)
+from supvisors.domain.model import Body, ProcessState, ProcessStatus
 from supvisors.web.feed.messages import subject_of
 from supvisors.web.hooks.damping import Damper, RecentFailures
 from supvisors.web.hooks.notification import Notification

@@ -9,7 +9,7 @@ import pytest
 from supvisors.agent.handlers.context import CheckedRules
 from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import ProgramKind
 from supvisors.domain.sections import Section
 from supvisors.rules import ClusterRules

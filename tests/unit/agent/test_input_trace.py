@@ -24,7 +24,8 @@ from supvisors.core.protocol.inputs import (
     Wake,
 )
 from supvisors.core.protocol.records import RulesRecord
-from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState
+from supvisors.domain.model import ExitFacts, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 
 BOOT = "0123456789abcdef"
 

@@ -22,8 +22,8 @@ from supvisors.core.protocol.inputs import (
     SupervisordDied,
 )
 from supvisors.daemon.log import Log
-from supvisors.domain.model import ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo, Timing
 from supvisors.domain.runs import (
     BY_COMMAND,
     Instruction,

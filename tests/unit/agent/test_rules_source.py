@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.agent.handlers.rules_update import adopt_rules, apply_rules
+from supvisors.agent.handlers.rules_apply import adopt_rules, apply_rules
 from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.core.view import Intent
-from supvisors.domain.model import ExtraArgs
+from supvisors.domain.rules import ExtraArgs
 from supvisors.domain.sections import Section
 from supvisors.rules import parse_rules
 from tests.support.agent.contexts import VIEW, context_for

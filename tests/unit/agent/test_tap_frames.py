@@ -38,7 +38,8 @@ from supvisors.core.protocol.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, Timing
+from supvisors.domain.model import ExitFacts, ProcessState
+from supvisors.domain.process_info import ProcessInfo, Timing
 from supvisors.domain.runs import ProcessCause
 from supvisors.plugin.tap import ring as plugin
 

@@ -43,7 +43,8 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.records import RulesRecord
-from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, SupvisorsState
+from supvisors.domain.model import ExitFacts, ProcessState, SupvisorsState
+from supvisors.domain.process_info import ProcessInfo
 from tests.stress.fuzz.envelopes import decode_outcome
 from tests.stress.fuzz.target import mutate
 from tests.support.bus.strategies import envelopes

@@ -87,8 +87,9 @@ from supvisors.core.protocol.records import (
     RulesRecord,
     RunRecord,
 )
-from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessInfo
+from supvisors.domain.model import ExitFacts, ProcessEvent
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.storage.table_format import encode_message
 from tests.support.bus.member import BOOT, NAME, Member

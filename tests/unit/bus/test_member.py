@@ -37,7 +37,8 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Machine
-from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessInfo, ProcessState
+from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import (
     PROGRAMS_MAX,
     REPORTS_MAX,

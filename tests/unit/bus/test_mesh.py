@@ -29,7 +29,8 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.messages import Heartbeat, RosterEntry
 from supvisors.daemon.log import Log, line
 from supvisors.daemon.tasks import READ_SLICE_S
-from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
+from supvisors.domain.model import ProcessState, SupvisorsState
+from supvisors.domain.process_info import ProcessInfo
 from tests.support.bus.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot
 from tests.support.bus.links import TICK, Linked, Open
 

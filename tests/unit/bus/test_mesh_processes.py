@@ -21,7 +21,8 @@ from supvisors.core.protocol.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.protocol.limits import NAME_LENGTH_MAX
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from tests.support.bus.drivers import TIMEOUT_S, Agent, MeshDriver, make_snapshot
 from tests.support.ports import internal_port
 

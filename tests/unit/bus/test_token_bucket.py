@@ -10,7 +10,8 @@ from supvisors.bus.session import BusSession
 from supvisors.bus.token_bucket import BURST_BYTES, BYTES_PER_S, TokenBucket
 from supvisors.core.protocol.inputs import GroupsReset, ProcessChanged
 from supvisors.core.protocol.messages import Heartbeat
-from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
+from supvisors.domain.model import ProcessState, SupvisorsState
+from supvisors.domain.process_info import ProcessInfo
 
 NOW_MS = 1_800_000_000_000
 TOO_MUCH = ("beta", "rate limit exceeded")

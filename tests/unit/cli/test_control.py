@@ -12,7 +12,7 @@ from typing import Any
 import click
 import pytest
 
-from supvisors.cli.commands.control import start, stop
+from supvisors.cli.commands.programs import start, stop
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import check_one_line, run
 from tests.support.cli.stub import Stub, refused, serving

@@ -11,7 +11,8 @@ from pathlib import Path
 import click
 import pytest
 
-from supvisors.cli.commands.hosts import drain, restart, shutdown, undrain
+from supvisors.cli.commands.drain import drain, undrain
+from supvisors.cli.commands.shutdown import restart, shutdown
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import check_one_line, run
 from tests.support.cli.stub import Stub, refused, serving

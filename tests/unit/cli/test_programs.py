@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.commands.programs import disable, enable
+from supvisors.cli.commands.disable import disable, enable
 from supvisors.cli.commands.tail import tail
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import check_one_line, run

@@ -16,7 +16,7 @@ from unittest.mock import patch
 import pytest
 from rich.console import Console
 
-from supvisors.cli.commands import directors, hosts, roster
+from supvisors.cli.commands import directors, drain, roster, shutdown
 from supvisors.cli.remote.invoke import with_progress
 from supvisors.cli.remote.server import connect
 from supvisors.cli.show import progress
@@ -149,8 +149,8 @@ def test_ctrl_c_stops_waiting_but_does_not_cancel_the_operation(tmp_path: Path) 
     ("command", "method", "what"),
     [
         (partial(directors.promote, "beta"), "promote", "beta to become a director"),
-        (partial(hosts.drain, "beta"), "drain", "the drain of beta"),
-        (partial(hosts.shutdown, yes=True), "shutdown", "the master to accept the command"),
+        (partial(drain.drain, "beta"), "drain", "the drain of beta"),
+        (partial(shutdown.shutdown, yes=True), "shutdown", "the master to accept the command"),
         (partial(roster.replace, "beta"), "replace_address", "the cluster to store the change"),
     ],
 )

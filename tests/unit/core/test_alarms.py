@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.explain.health import MASTER_WAIT_S, AlarmWatch, assess_health
-from supvisors.domain.model import ProcessRule
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import CheckOutcome
 from tests.support.core.alarms import Watched, watched
 from tests.support.core.executing import ExecutingCluster

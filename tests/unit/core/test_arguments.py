@@ -14,8 +14,8 @@ from supvisors.core.protocol.inputs import CallReceived, DirectCommand
 from supvisors.core.protocol.messages import Call
 from supvisors.core.protocol.outputs import RunLocal, SendCallResult
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
-from supvisors.domain.model import ExtraArgs, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ExtraArgs, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of

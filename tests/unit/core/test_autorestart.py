@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from supvisors.core.protocol.inputs import Wake
 from supvisors.core.protocol.messages import Vote
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.rules import ProcessRule
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL, Stage, history_codes, stage
 from tests.support.core.taps import tap

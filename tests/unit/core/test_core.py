@@ -7,13 +7,7 @@ from typing import Literal
 import pytest
 
 from supvisors.core import Core
-from supvisors.core.protocol.inputs import (
-    AgentLeaving,
-    Input,
-    ProcessChanged,
-    Started,
-    Wake,
-)
+from supvisors.core.protocol.inputs import AgentLeaving, Input, ProcessChanged, Started, Wake
 from supvisors.core.protocol.outputs import LogEntry, Publish, PublishRemoval
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import (
@@ -23,13 +17,13 @@ from supvisors.domain.model import (
     ApplicationStatus,
     ExitFacts,
     ProcessEvent,
-    ProcessInfo,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
     SupvisorsState,
     SupvisorsStatus,
 )
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.support.core.taps import Tap, as_received, bodies, notes, started, tap
 from tests.support.messages import assert_mentions

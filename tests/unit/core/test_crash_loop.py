@@ -6,8 +6,9 @@ import pytest
 
 from supvisors.core.protocol.inputs import LocalTick
 from supvisors.core.state import crash_loop
-from supvisors.domain.model import ExitFacts, ProcessInfo
+from supvisors.domain.model import ExitFacts
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster

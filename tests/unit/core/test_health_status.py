@@ -7,9 +7,10 @@ import pytest
 from supvisors.agent.handlers.queries import metrics
 from supvisors.core import Core
 from supvisors.core.protocol.inputs import Input
-from supvisors.domain.model import ApplicationStatus, Body, HealthStatus, ProcessRule
+from supvisors.domain.model import ApplicationStatus, Body, HealthStatus
 from supvisors.domain.model import HealthState as H
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule
 from supvisors.wire import header_of
 from tests.support.core.notices import assert_only_warning
 from tests.support.core.stage import changed, stage

@@ -27,7 +27,8 @@ from supvisors.domain.deployments import (
     StepReport,
     StepState,
 )
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from tests.support.core.commands import command_for
 from tests.support.core.large import BOOT, CoreWithManyPeers
 

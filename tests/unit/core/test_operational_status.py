@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from supvisors.domain.model import ApplicationRule, HealthState, ProcessRule
+from supvisors.domain.model import HealthState
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, ranks
 

@@ -10,8 +10,9 @@ from supvisors.core.explain.health import MASTER_WAIT_S, assess_health
 from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.outputs import Publish
-from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
+from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import CheckOutcome, Phase, UpdateStage
 from tests.support.core.alarms import Watched, watched
 from tests.support.core.commands import command_for

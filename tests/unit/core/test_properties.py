@@ -31,11 +31,11 @@ from supvisors.domain.model import (
     ApplicationStatus,
     ExitFacts,
     ProcessEvent,
-    ProcessInfo,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
 )
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from tests.support.core import reference_model
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.taps import PATIENT, Tap, as_received, bodies, started

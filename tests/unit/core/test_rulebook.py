@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from supvisors.core.rulebook import NO_RULES
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.core.fixed_rules import FixedRules
 
 WEB = ProcessRule(required=True, start_sequence=2)

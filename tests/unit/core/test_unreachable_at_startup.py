@@ -9,8 +9,8 @@ import pytest
 from supvisors.core.protocol.messages import HostLost, Vote
 from supvisors.core.protocol.outputs import FetchStream
 from supvisors.core.protocol.records import Assignment, RunRecord
-from supvisors.domain.model import ProcessInfo
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Phase
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, Stage, of, stage

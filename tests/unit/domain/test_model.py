@@ -11,13 +11,15 @@ from supvisors.domain.model import (
     PRESENT_STATES,
     AddressState,
     ApplicationState,
-    ConciliationStrategy,
-    ProcessInfo,
     ProcessState,
+    SupvisorsState,
+)
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import (
+    ConciliationStrategy,
     RunningFailureStrategy,
     StartingFailureStrategy,
     StartingStrategy,
-    SupvisorsState,
 )
 
 CODES: list[tuple[type[IntEnum], dict[str, int]]] = [

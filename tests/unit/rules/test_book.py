@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.rulebook import RuleBook as Contract
-from supvisors.domain.model import ProcessRule, process_index
+from supvisors.domain.model import process_index
+from supvisors.domain.rules import ProcessRule
 from supvisors.rules import ClusterRules
 from tests.support.rules.harness import book, in_application, in_program
 

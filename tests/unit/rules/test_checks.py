@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import Check, CheckKind, ProcessRule
+from supvisors.domain.rules import Check, CheckKind, ProcessRule
 from supvisors.rules.changes import changes
 from tests.support.rules.harness import book, errors_of, in_program, warnings
 

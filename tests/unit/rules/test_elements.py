@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.domain.model import (
+from supvisors.domain.rules import (
     ApplicationRule,
     Distribution,
     ExtraArgs,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.rules import Distribution, RunningFailureStrategy, StartingStrategy
 from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.config.failover_rules import read_group_rules
 from supvisors.rules import lint_rules

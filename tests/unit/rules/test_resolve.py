@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from tests.support.rules.harness import FILE, book, in_application, in_program, warnings
 
 R = RunningFailureStrategy

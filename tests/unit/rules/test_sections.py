@@ -10,7 +10,8 @@ from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.health_checks import section_check_errors
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.config import ConfigError
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import LoadedRules, ProgramKind, StartMode
 from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS
 from supvisors.plugin.config.rule_sections import checks_of, loaded_rules_of

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.core.protocol.messages import RosterEntry
-from supvisors.domain.model import ExtraArgs
+from supvisors.domain.rules import ExtraArgs
 from supvisors.storage.record_file import ROSTER, StateFile
 from supvisors.storage.roster_file import (
     ignored_address_warnings,

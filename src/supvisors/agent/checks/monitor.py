@@ -41,8 +41,8 @@ from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.daemon.file_limit import has_spare_files
 from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import in_thread, start_task
-from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
+from supvisors.domain.rules import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, describe_check
 from supvisors.domain.sections import HIDDEN_TEXT, NO_LOADED_CHECKS, LoadedChecks
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root

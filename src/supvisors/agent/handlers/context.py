@@ -25,13 +25,8 @@ from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
-from supvisors.domain.model import (
-    AddressStatus,
-    ConciliationStrategy,
-    ExtraArgs,
-    ProcessRule,
-    StartingStrategy,
-)
+from supvisors.domain.model import AddressStatus
+from supvisors.domain.rules import ConciliationStrategy, ExtraArgs, ProcessRule, StartingStrategy
 from supvisors.domain.runs import ProgramKind
 from supvisors.domain.sections import GroupSections
 from supvisors.journal import HistoryEntry

@@ -9,20 +9,15 @@ from typing import Final
 
 from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
 from supvisors.agent.handlers.context import CommandContext
-from supvisors.agent.handlers.control import AGENT, HTTP_SERVER
 from supvisors.agent.handlers.lookup import name_of
+from supvisors.agent.handlers.targets import AGENT, HTTP_SERVER
 from supvisors.api.results import CopiesBody, CopyBody, CopyCountsBody
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, ClusterView
-from supvisors.domain.model import (
-    PRESENT_STATES,
-    AddressState,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    process_index,
-)
+from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessState, process_index
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import StartMode
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.

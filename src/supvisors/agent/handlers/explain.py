@@ -16,7 +16,8 @@ from supvisors.api import results
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import SlotStatus
-from supvisors.domain.model import ExitFacts, HealthState, Transition
+from supvisors.domain.model import ExitFacts, HealthState
+from supvisors.domain.process_info import Transition
 
 _NO_EXIT = ExitFacts()
 

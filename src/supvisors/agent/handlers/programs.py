@@ -6,31 +6,52 @@ whose start and stop order then applies. The previews in `what_if` call the same
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import shlex
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Final
 
-from supvisors.agent.handlers import control, lookup
+from supvisors.agent.handlers import applications, lookup, targets
 from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
     Deferred,
     Parallel,
     Verified,
+    to_master,
 )
-from supvisors.agent.handlers.new_groups import check_rules_known
+from supvisors.agent.handlers.new_groups import check_rules_known, check_stop_lasts
 from supvisors.agent.handlers.outcome import UP_STATES, StateVerifier
+from supvisors.agent.handlers.targets import (
+    EXTRA_ARGS_MAX,
+    check_no_agent,
+    check_not_http_server,
+    check_on_host,
+    check_start,
+    has_replicas,
+    is_ordered,
+    namespecs_of,
+    starting_strategy_name,
+    without_jobs,
+)
 from supvisors.api.results import ControlBody
-from supvisors.api.table import exclusive_pair
+from supvisors.api.roles import Role
+from supvisors.api.table import HEALTHY_TIME_MAX_S, exclusive_pair
 from supvisors.core import rejections
-from supvisors.core.operators.commands.scale import Scale
+from supvisors.core.operators.commands.programs import (
+    RestartPrograms,
+    RollingRestart,
+    StartAnyProgram,
+    StartPrograms,
+    StopPrograms,
+)
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
-from supvisors.core.reconciler.model import Reason, State
+from supvisors.core.reconciler.model import Reason
+from supvisors.domain.model import AddressState, ProcessState, ProcessStatus
+from supvisors.domain.patterns import PatternError, compile_pattern
+from supvisors.domain.rules import ExtraArgs, StartingStrategy
 from supvisors.domain.runs import ProgramKind
 from supvisors.text.signal_names import signal_name
-from supvisors.text.unknown_names import listed, unknown_name
-
-_IDLE: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED)
+from supvisors.text.unknown_names import listed
 
 
 def start_programs(
@@ -45,7 +66,7 @@ def start_programs(
     """Start processes or an application, and succeed also if they were running already."""
     request = partial(_start_request, context, name, strategy, address, extra_args, here, wait)
     names = lookup.namespecs(context.view, name)
-    if not address and (ordered := control.start_order(context, name)):
+    if not address and (ordered := targets.start_order(context, name)):
         # The start of a running application does not repeat a one-shot program that has completed.
         statuses = context.why_application(name).items()
         done = {each for each, status in statuses if status and status.reason == Reason.COMPLETED}
@@ -94,7 +115,7 @@ def signal_programs(
     if address:
         lookup.check_address(context.addresses, address)
     found = {lookup.name_of(s): s for s in lookup.processes(context.view, lookup.as_namespec(name))}
-    if control.AGENT in found or control.HTTP_SERVER in found:
+    if targets.AGENT in found or targets.HTTP_SERVER in found:
         text = f"cannot signal {name}, which is part of Supvisors. Hint: use 'supvisors restart'"
         raise CommandRejectedError("FAILED", text)
 
@@ -129,47 +150,6 @@ def _is_floating_address(context: CommandContext, namespec: str) -> bool:
     return any(each.info.kind is ProgramKind.FLOATING_ADDRESS for each in context.infos(namespec))
 
 
-def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferred[ControlBody]:
-    """Set how many of a program's `numprocs` processes may run."""
-    group = name.partition(":")[0]
-    program = name if ":" in name else f"{name}:{name}"
-    infos = (each.info for each in context.view.infos if each.info.program)
-    programs = {info.namespec: f"{info.group}:{info.program}" for info in infos}
-    names = [each for each in programs if programs[each] == program]
-    if not names:
-        text = unknown_name("program", name, set(programs.values()), programs)
-        raise CommandRejectedError("BAD_NAME", text)
-    check_rules_known(context, group)
-    if not context.rules.is_managed(group):
-        raise CommandRejectedError(
-            "FAILED",
-            f"cannot scale {program}: {group} is not in the rules. Hint: add 'failover = spread' "
-            "to its section on every host, then run 'supvisors cluster update'",
-        )
-    if not 0 <= count <= len(names):
-        raise CommandRejectedError(
-            "BAD_ARGUMENTS", rejections.bad_count(program, count, len(names))
-        )
-    lookup.check_master(context.view)
-    lookup.check_quorum(context.view)
-
-    def result(_: str) -> ControlBody:
-        found = context.why_application(group) if wait else {}
-        idle = [
-            n
-            for n in names
-            if (s := found.get(n)) and s.state in _IDLE and s.reason != Reason.SURPLUS
-        ]
-        note = (
-            f"scaling does not start the stopped {listed(idle)}. Hint: see 'supvisors why {group}'"
-        )
-        text = f"{program} is scaled to {count} of {len(names)}"
-        return {"changed": True, "message": text, "notes": [note] if idle else []}
-
-    request = Scale((program,), count)
-    return Deferred(lambda request_id: MasterRequest(request_id, request, wait), result)
-
-
 def _start_request(
     context: CommandContext,
     name: str,
@@ -183,29 +163,29 @@ def _start_request(
 
     if address:
         named = _processes(context, name, "address")
-        return control.start_on_host(context, named, address, extra_args, wait)
+        return start_on_host(context, named, address, extra_args, wait)
 
     if extra_args:
         name = _processes(context, name, "args")
     if here and _is_direct(context, name):
-        states = control.startable_here(context, lookup.as_namespec(name), extra_args)
+        states = startable_here(context, lookup.as_namespec(name), extra_args)
         down = tuple(each for each, state in states.items() if state not in UP_STATES)
         if not down:
             raise CommandRejectedError("ALREADY_STARTED", f"{name} is already running")
         return Deferred(lambda request: DirectCommand(request, down, extra_args, wait))
 
     strategy = "LOCAL" if here else strategy
-    if control.start_order(context, name):
-        return control.start_application(context, strategy, name, wait)
-    return control.start_process(context, strategy, lookup.as_namespec(name), extra_args, wait)
+    if targets.start_order(context, name):
+        return applications.start_application(context, strategy, name, wait)
+    return start_process(context, strategy, lookup.as_namespec(name), extra_args, wait)
 
 
 def _stop_request(context: CommandContext, name: str, address: str, wait: bool) -> Deferred[bool]:
     if address:
-        return control.stop_on_host(context, _processes(context, name, "address"), address, wait)
+        return stop_on_host(context, _processes(context, name, "address"), address, wait)
     if ":" in name or not context.rules.is_managed(name):
-        return control.stop_process(context, lookup.as_namespec(name), wait)
-    return control.stop_application(context, name, wait)
+        return stop_process(context, lookup.as_namespec(name), wait)
+    return applications.stop_application(context, name, wait)
 
 
 def _restart_request(
@@ -224,22 +204,22 @@ def _restart_request(
 
     if rolling:
         named = lookup.as_namespec(name)
-        return control.restart_in_batches(context, named, strategy, rolling, wait, healthy_s)
+        return restart_in_batches(context, named, strategy, rolling, wait, healthy_s)
     if address:
         named = _processes(context, name, "address")
-        return control.restart_on_host(context, named, address, extra_args, wait)
-    if extra_args or not control.is_ordered(context, name):
+        return restart_on_host(context, named, address, extra_args, wait)
+    if extra_args or not targets.is_ordered(context, name):
         named = _processes(context, name, "args")
-        return control.restart_process(context, strategy, named, extra_args, wait)
+        return restart_process(context, strategy, named, extra_args, wait)
 
-    if not control.start_order(context, name):
+    if not targets.start_order(context, name):
         raise CommandRejectedError(
             "FAILED",
             f"the rules give {name} a stop order but no start order, so it cannot be restarted. "
             f"Hint: run 'supvisors stop {name}' and 'supvisors start {name}', or restart "
             f"'{name}:*' to ignore the order",
         )
-    return control.restart_application(context, strategy, name, wait)
+    return applications.restart_application(context, strategy, name, wait)
 
 
 def _is_direct(context: CommandContext, name: str) -> bool:
@@ -256,10 +236,323 @@ def _check_exclusive(**is_given: bool) -> None:
 def _processes(context: CommandContext, name: str, parameter: str) -> str:
     """Return the namespec for a parameter that ignores an application's order, if it has none."""
     is_several = len(lookup.namespecs(context.view, name)) > 1
-    if is_several and control.is_ordered(context, name):
+    if is_several and targets.is_ordered(context, name):
         raise CommandRejectedError(
             "INCORRECT_PARAMETERS",
             f"'{parameter}' applies to processes, and {name} is an application with a start or "
             f"stop order. Hint: name one process, or use '{name}:*' for all of them at once",
         )
     return lookup.as_namespec(name)
+
+
+def start_args(context: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred[bool]:
+    """Start processes on this host, with extra arguments."""
+    targets = tuple(startable_here(context, named, extra_args))
+    return Deferred(lambda request: DirectCommand(request, targets, extra_args, wait))
+
+
+def startable_here(context: CommandContext, named: str, extra_args: str) -> dict[str, ProcessState]:
+    """Validate a start on this host, and return the state of each of its processes here."""
+    view = context.view
+    targets = _startable(context, named)
+    counted = tuple(n for n in targets if lookup.desired_state(view, "process", n) != "surplus")
+    targets = counted or targets  # the plugin explains why these cannot start
+    here = {e.info.namespec: e.info.state for e in view.infos if e.address == view.local}
+    missing = [name for name in targets if name not in here]
+    if missing:
+        raise CommandRejectedError(
+            "BAD_NAME",
+            f"{missing[0]} is not configured on this host ({view.local}). Hint: name a host that "
+            f"has the program, with 'supvisors start {missing[0]} --host HOST'",
+        )
+    _check_args(context, targets, extra_args, is_here=True)
+    return {name: here[name] for name in targets}
+
+
+def start_process(
+    context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
+) -> Deferred[bool]:
+    """Start processes on the hosts that their rules and the strategy select."""
+    return _start(StartPrograms, context, strategy, _startable(context, named), extra_args, wait)
+
+
+def start_any_process(
+    context: CommandContext, strategy: str | int, pattern: str, extra_args: str, wait: bool
+) -> Deferred[str]:
+    """Start the first matching process that is down and can start, and return its namespec.
+
+    The master chooses, so that two simultaneous calls start different processes.
+    """
+    chosen = starting_strategy_name(strategy)
+    _check_args(context, (), extra_args)
+    try:
+        matches = compile_pattern(pattern).matches
+    except PatternError as error:
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", rejections.bad_pattern(pattern, error)
+        ) from None
+    check_start(context)
+
+    candidates = list(filter(matches, namespecs_of(context.view.processes)))
+    for group in dict.fromkeys(name.partition(":")[0] for name in candidates):
+        check_rules_known(context, group)
+    _check_role(context, candidates, extra_args)
+    keeps = _keeps_args(context, candidates, extra_args)
+
+    request = StartAnyProgram(
+        pattern=pattern, strategy=chosen, extra_args=extra_args, keeps_arguments=keeps
+    )
+    return Deferred(lambda request_id: MasterRequest(request_id, request, wait), str)
+
+
+def restart_process(
+    context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
+) -> Deferred[bool]:
+    """Stop processes on all hosts, then start them where their rules and the strategy select."""
+    targets = _restartable(context, named)
+    return _start(RestartPrograms, context, strategy, targets, extra_args, wait)
+
+
+def _start(
+    kind: type[StartPrograms | RestartPrograms],
+    context: CommandContext,
+    strategy: str | int,
+    targets: tuple[str, ...],
+    extra_args: str,
+    wait: bool,
+    address: str = "",
+) -> Deferred[bool]:
+    chosen = starting_strategy_name(strategy)
+    keeps = _keeps_args(context, targets, extra_args) and address in ("", context.view.local)
+    _check_args(context, targets, extra_args, is_here=keeps)
+    check_start(context)
+    command = kind(
+        targets, strategy=chosen, address=address, extra_args=extra_args, keeps_arguments=keeps
+    )
+    return to_master(command, wait)
+
+
+def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bool]:
+    """Stop processes on every host where they run."""
+    check_stop_lasts(context, named)
+    targets = namespecs_of(_unordered(context, named))
+    _check_not_internal(targets)
+    if not any(_is_present(context, name) or _may_start(context, name) for name in targets):
+        text = f"{', '.join(targets)} is not running on any host: there is nothing to stop"
+        raise CommandRejectedError("NOT_RUNNING", text)
+    return to_master(StopPrograms(targets), wait)
+
+
+def restart_in_batches(
+    context: CommandContext,
+    named: str,
+    strategy: str | int,
+    at_a_time: int,
+    wait: bool,
+    healthy_s: int,
+) -> Deferred[bool]:
+    """Request a rolling restart. With a starting strategy, each process is placed again."""
+    targets = _restartable(context, named)
+    if at_a_time < 1:
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS",
+            f"cannot restart {at_a_time} processes at a time: the number must be 1 or more",
+        )
+    if not 0 <= healthy_s <= HEALTHY_TIME_MAX_S:
+        text = f"invalid healthy time {healthy_s}: it must be from 0 to {HEALTHY_TIME_MAX_S} s"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
+    if (chosen := starting_strategy_name(strategy)) == StartingStrategy.LOCAL:
+        text = "'rolling' cannot be combined with the strategy LOCAL. Hint: use 'supvisors move'"
+        raise CommandRejectedError("INCORRECT_PARAMETERS", text)
+
+    running = tuple(name for name in targets if _is_present(context, name))
+    if not running:
+        raise CommandRejectedError(
+            "NOT_RUNNING",
+            f"{named} is not running on any host. Hint: start it with 'supvisors start {named}'",
+        )
+
+    check_start(context)
+    return to_master(RollingRestart(running, at_a_time, healthy_s, strategy=chosen), wait)
+
+
+def start_on_host(
+    context: CommandContext, named: str, address: str, extra_args: str, wait: bool
+) -> Deferred[bool]:
+    """Start processes on one host."""
+    targets = _startable(context, named)
+    check_on_host(context, targets, address)
+    return _start(StartPrograms, context, "", targets, extra_args, wait, address)
+
+
+def restart_on_host(
+    context: CommandContext, named: str, address: str, extra_args: str, wait: bool
+) -> Deferred[bool]:
+    """Restart a process on the host `address`; for a group, its processes that run there."""
+    targets = _startable(context, named)
+    check_on_host(context, targets, address)
+    if len(targets) > 1:
+        there = namespecs_of(
+            [s for s in lookup.processes(context.view, named) if address in s.addresses]
+        )
+        targets = tuple(name for name in targets if name in there)
+    if not targets:
+        raise CommandRejectedError(
+            "NOT_RUNNING",
+            f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
+            f"{named} --host {address}'",
+        )
+    return _start(RestartPrograms, context, "", targets, extra_args, wait, address)
+
+
+def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
+    """Stop processes on the host `address` only.
+
+    A process that runs on several hosts need not be running there; it is then kept stopped.
+    """
+    check_stop_lasts(context, named)
+    statuses = _unordered(context, named)
+    lookup.check_address(context.addresses, address)
+    check_no_agent(namespecs_of(statuses))
+
+    (state,) = (each.state for each in context.addresses if each.address_name == address)
+    is_reachable = state is AddressState.RUNNING
+    if is_reachable:
+        statuses = [s for s in statuses if _is_configured(context, lookup.name_of(s), address)]
+    if not statuses:
+        text = f"{named} is not configured on {address}. Hint: see 'supvisors why {named}'"
+        raise CommandRejectedError("FAILED", text)
+
+    targets = namespecs_of(
+        [s for s in statuses if address in s.addresses or has_replicas(context, s)]
+    )
+    if targets:
+        return to_master(StopPrograms(targets, address), wait)
+
+    if is_reachable:
+        raise CommandRejectedError("NOT_RUNNING", f"{named} is not running on {address}")
+    text = (
+        f"{named} cannot be stopped on {address}, because that host is {state.name}. Hint: run "
+        "'supvisors status' to see why"
+    )
+    raise CommandRejectedError("FAILED", text)
+
+
+def _is_configured(context: CommandContext, name: str, address: str) -> bool:
+    return any(each.address == address for each in context.infos(name))
+
+
+def _check_args(
+    context: CommandContext, targets: Sequence[str], extra_args: str, *, is_here: bool = False
+) -> None:
+    if len(extra_args) > EXTRA_ARGS_MAX:
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS",
+            f"the extra arguments are too long: the limit is {EXTRA_ARGS_MAX} characters",
+        )
+    try:
+        shlex.split(extra_args)
+    except ValueError as error:
+        text = f"the extra arguments are invalid ({error}). Hint: quote them as for a shell"
+        raise CommandRejectedError("INCORRECT_PARAMETERS", text) from None
+
+    _check_role(context, targets, extra_args)
+    if not extra_args:
+        return
+    for name in targets:
+        if reason := rejections.extra_arguments(name, _allowed(context, name), is_here=is_here):
+            raise CommandRejectedError("FAILED", reason)
+
+
+def _check_role(context: CommandContext, targets: Sequence[str], extra_args: str) -> None:
+    """Reject arguments that could give the role `operate` the rights of a program's user."""
+    if not extra_args or context.role is not Role.OPERATE:
+        return
+    for name in targets:
+        group, _, process = name.partition(":")
+        if context.rules.process(group, process).extra_args is None:
+            raise CommandRejectedError(
+                "FORBIDDEN",
+                f"extra arguments for {name} require the role admin. Hint: use a token with that "
+                "role, or set extra_args to local or all in the program's rule",
+            )
+
+
+def _allowed(context: CommandContext, name: str) -> ExtraArgs:
+    group, _, process = name.partition(":")
+    return context.rules.process(group, process).extra_args or context.strategies.extra_args
+
+
+def _keeps_args(context: CommandContext, targets: Sequence[str], extra_args: str) -> bool:
+    """Return whether an operator on this host gave extra arguments that must stay on it."""
+    is_local = (_allowed(context, name) is ExtraArgs.LOCAL for name in targets)
+    return bool(extra_args) and not context.console and all(is_local)
+
+
+def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
+    """Return the namespecs of the matching processes that are not disabled.
+
+    Raises:
+        CommandRejectedError: no process matches, or all matching ones are disabled.
+    """
+    check_rules_known(context, named)
+    targets = namespecs_of(without_jobs(context, _unordered(context, named)))
+    enabled = tuple(
+        n for n in targets if lookup.desired_state(context.view, "process", n) != "disabled"
+    )
+    if enabled:
+        return enabled
+    raise CommandRejectedError("FAILED", rejections.disabled(named))
+
+
+def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
+    """Return the namespecs of the matching processes that are enabled or running.
+
+    The master does not restart a disabled process that is running, but names it in its result.
+
+    Raises:
+        CommandRejectedError: all matching processes are disabled, or one is the agent or the HTTP
+            server.
+    """
+    startable = _startable(context, named)
+    targets = namespecs_of(without_jobs(context, lookup.processes(context.view, named)))
+    _check_not_internal(targets)
+    return tuple(name for name in targets if name in startable or _is_present(context, name))
+
+
+def _check_not_internal(targets: Sequence[str]) -> None:
+    """Reject a command that would stop the HTTP servers or the agents.
+
+    Stopped agents could neither reply to the command nor be started through the cluster again.
+    """
+    check_not_http_server(targets)
+    check_no_agent(targets)
+
+
+def _may_start(context: CommandContext, name: str) -> bool:
+    """Return whether a process that is not known to be running might still be started.
+
+    If so, a stop command is useful, because it prevents or ends that start.
+    """
+    if context.may_run_unreported(name):
+        return True
+    if any(name in plan.active or name in plan.waiting for plan in context.view.plans):
+        return True
+    is_managed = context.rules.is_managed(name.partition(":")[0])
+    return is_managed and lookup.desired_state(context.view, "process", name) != "stopped"
+
+
+def _is_present(context: CommandContext, name: str) -> bool:
+    return any(each.addresses for each in context.view.processes if lookup.name_of(each) == name)
+
+
+def _unordered(context: CommandContext, named: str) -> list[ProcessStatus]:
+    """Return the matching processes. To ignore an application's order, `named` needs its `:*`."""
+    found = lookup.processes(context.view, named)
+    if ":" not in named and len(found) > 1 and is_ordered(context, named):
+        raise CommandRejectedError(
+            "BAD_NAME",
+            f"{named} is an application with a start or stop order, which this command would "
+            f"ignore. Hint: name one process, or use '{named}:*' for all of them at once",
+        )
+    return found

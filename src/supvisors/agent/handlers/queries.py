@@ -15,9 +15,9 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import application_copies, copies, copy_counts
-from supvisors.agent.handlers.deployments import deployment_fields
 from supvisors.agent.handlers.health import health_fields
 from supvisors.agent.handlers.standbys import standby_fields
+from supvisors.agent.handlers.update import deployment_fields
 from supvisors.api import results
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.results import HistoryEntryBody
@@ -27,15 +27,8 @@ from supvisors.core.explain.jobs import describe_job
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, JobStatus, PlanStatus
-from supvisors.domain.model import (
-    AddressStatus,
-    Body,
-    ConciliationStrategy,
-    ExitFacts,
-    HealthState,
-    ProcessState,
-    StartingStrategy,
-)
+from supvisors.domain.model import AddressStatus, Body, ExitFacts, HealthState, ProcessState
+from supvisors.domain.rules import ConciliationStrategy, StartingStrategy
 from supvisors.wire import body_as_dict
 
 #: Intents that are not shown to operators, because they do not restrict a process or a host.

@@ -14,7 +14,6 @@ from supvisors.agent.handlers.context import (
 )
 from supvisors.api.results import RemovalBody
 from supvisors.core.operators.command import Command
-from supvisors.core.operators.commands.directors import Demote, Promote
 from supvisors.core.operators.commands.roster import AddHost, RemoveHosts, ReplaceHost
 from supvisors.domain.model import AddressState
 
@@ -41,20 +40,6 @@ def replace_address(context: CommandContext, name: str) -> Deferred[bool]:
     """Allow another machine to take over the name of a dead host."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, ReplaceHost((name,)))
-
-
-def promote(context: CommandContext, name: str) -> Deferred[bool]:
-    """Promote a member host to director."""
-    lookup.check_address(context.addresses, name)
-    lookup.check_master(context.view)
-    return to_master(Promote((name,)))
-
-
-def demote(context: CommandContext, name: str) -> Deferred[bool]:
-    """Demote a director to a member."""
-    lookup.check_address(context.addresses, name)
-    lookup.check_master(context.view)
-    return to_master(Demote((name,)))
 
 
 def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> Deferred[bool]:

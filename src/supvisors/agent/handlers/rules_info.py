@@ -11,7 +11,8 @@ from dataclasses import replace
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
 from supvisors.api import results
-from supvisors.domain.model import ApplicationRule, Check, ProcessRule, ProcessStatus
+from supvisors.domain.model import ProcessStatus
+from supvisors.domain.rules import ApplicationRule, Check, ProcessRule
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import attributes_of
 from supvisors.rules.table import size_text

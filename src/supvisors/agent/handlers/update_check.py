@@ -11,8 +11,9 @@ from supvisors.core.explain.dry_run import try_update
 from supvisors.core.explain.predicted_update import PlannedUpdate
 from supvisors.core.explain.standbys import DEFECT_TEXTS
 from supvisors.core.rulebook import RuleBook, is_automatic
-from supvisors.domain.model import ProcessRule, application_of
+from supvisors.domain.model import application_of
 from supvisors.domain.notice import wait_exit_missing
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import MISSING_FILES, Defect, ProgramKind
 
 #: A result has at most this many refusals.

@@ -11,7 +11,7 @@ from functools import partial
 import msgspec
 
 from supvisors.agent.dump import Dump, write_dump
-from supvisors.agent.handlers import administration, control, lookup, programs
+from supvisors.agent.handlers import applications, conflicts, drain, lookup, move, programs
 from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
@@ -54,12 +54,12 @@ def plan_stop(context: CommandContext, name: str, address: str) -> Computation[D
 
 def plan_start_all(context: CommandContext) -> Computation[DryRunBody]:
     """Predict the effect of starting all applications that have a start sequence."""
-    return _dry_run(context, partial(control.restart_sequence, context))
+    return _dry_run(context, partial(applications.restart_sequence, context))
 
 
 def plan_stop_all(context: CommandContext) -> Computation[DryRunBody]:
     """Predict the effect of stopping all managed applications."""
-    return _dry_run(context, partial(control.stop_all_applications, context))
+    return _dry_run(context, partial(applications.stop_all_applications, context))
 
 
 def plan_start_any(
@@ -67,7 +67,7 @@ def plan_start_any(
 ) -> Computation[DryRunBody]:
     """Predict which of the matching processes would start, and where."""
     return _dry_run(
-        context, partial(control.start_any_process, context, strategy, pattern, extra_args)
+        context, partial(programs.start_any_process, context, strategy, pattern, extra_args)
     )
 
 
@@ -97,7 +97,7 @@ def plan_on_host(
     context: CommandContext, named: str, action: str, address: str
 ) -> Computation[DryRunBody]:
     """Predict the effect of `move_process` or `keep_copy`."""
-    actions = {"move": control.move_process, "keep": control.keep_copy}
+    actions = {"move": move.move_process, "keep": conflicts.keep_copy}
     if action not in actions:
         text = f"unknown action '{action}'. Hint: choose one of {', '.join(actions)}"
         raise CommandRejectedError("BAD_ARGUMENTS", text)
@@ -106,14 +106,14 @@ def plan_on_host(
 
 def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation[DryRunBody]:
     """Predict the effect of resolving all conflicts (processes that run on too many hosts)."""
-    return Computation(partial(_simulate, context, control.conciliate(context, strategy)))
+    return Computation(partial(_simulate, context, conflicts.conciliate(context, strategy)))
 
 
 def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of draining a host, which moves its programs to other hosts."""
 
     def work() -> DryRunBody:
-        body = _simulate(context, administration.drain(context, name, wait=False))
+        body = _simulate(context, drain.drain(context, name, wait=False))
 
         # An operator may drain both standbys first, and then switch them off together.
         drained = {each.name for each in context.view.intents if each.wanted == "drained"}

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.startup import StartupError
 from supvisors.daemon.tasks import in_thread
-from supvisors.domain.model import ProcessInfo
+from supvisors.domain.process_info import ProcessInfo
 
 if TYPE_CHECKING:
     from supvisors.agent.machine.resource_usage import UsageMeter

@@ -40,10 +40,7 @@ from supvisors.core.protocol.outputs import (
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.position_file import PositionFile
-from supvisors.domain.model import (
-    PRESENT_STATES,
-    ProcessEvent,
-)
+from supvisors.domain.model import PRESENT_STATES, ProcessEvent
 from supvisors.domain.notice import Notice, unwritable
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver

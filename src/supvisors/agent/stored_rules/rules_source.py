@@ -14,7 +14,7 @@ import msgspec
 
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.context import CheckedRules, ProcessNames
-from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
+from supvisors.agent.handlers.rules_apply import FILE_NAME_LENGTH_MAX
 from supvisors.agent.stored_rules.held_placement import (
     with_previous_placement,
     with_stronger_fences,
@@ -29,9 +29,10 @@ from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.tasks import read_in_thread
-from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
+from supvisors.domain.model import Topology
 from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import Notice
+from supvisors.domain.rules import ApplicationRule, ExtraArgs, ProcessRule
 from supvisors.domain.runs import GroupRule
 from supvisors.domain.sections import GroupSections, StartModes, written_values
 from supvisors.rules import (

@@ -24,13 +24,8 @@ from supvisors.core.protocol.inputs import (
     SupervisordDied,
 )
 from supvisors.daemon.log import Log
-from supvisors.domain.model import (
-    PRESENT_STATES,
-    ExitFacts,
-    ProcessInfo,
-    ProcessState,
-    namespec,
-)
+from supvisors.domain.model import PRESENT_STATES, ExitFacts, ProcessState, namespec
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_SELF_FENCE, Instructions, ProcessCause
 from supvisors.domain.sections import LoadedChecks
 from supvisors.supervision.descendants import Descendants, MainExit

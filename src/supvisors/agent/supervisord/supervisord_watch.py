@@ -24,7 +24,7 @@ from supvisors.core import Core
 from supvisors.core.protocol.inputs import ProcessChanged
 from supvisors.core.protocol.limits import CRASHED_PIDS_MAX
 from supvisors.daemon.log import Log
-from supvisors.domain.model import ProcessInfo
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     BY_CRASH_IN_STALL,

@@ -25,15 +25,9 @@ from supvisors.core.protocol.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.domain.model import (
-    DEFAULT_TIMING,
-    TEXT_LENGTH_MAX,
-    ExitFacts,
-    ProcessInfo,
-    ProcessState,
-    Timing,
-)
+from supvisors.domain.model import TEXT_LENGTH_MAX, ExitFacts, ProcessState
 from supvisors.domain.notice import Notice
+from supvisors.domain.process_info import DEFAULT_TIMING, ProcessInfo, Timing
 from supvisors.domain.runs import (
     LOADED_ENTRIES_MAX,
     LoadedRules,

@@ -17,7 +17,8 @@ from supvisors.cli.remote.names import as_namespec, json_option, keep_option, pl
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.client.supervisord import AgentClient
-from supvisors.domain.model import ConciliationStrategy, namespec
+from supvisors.domain.model import namespec
+from supvisors.domain.rules import ConciliationStrategy
 
 STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy if strategy != "USER"]
 CHOICES: Final = """\

@@ -17,14 +17,15 @@ import click
 
 from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody
 from supvisors.api.table import DEPLOYMENT_TIMEOUT_S, HEALTHY_TIME_S
-from supvisors.cli.commands.control import healthy_time_option
 from supvisors.cli.commands.fleet import only_argument, without_option
+from supvisors.cli.commands.programs import healthy_time_option
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.caller import user_name
 from supvisors.cli.remote.deployment import ATTACH_HINT, Follower, error_of, outcome
-from supvisors.cli.remote.names import json_option
+from supvisors.cli.remote.invoke import print_result
+from supvisors.cli.remote.names import address_argument, json_option
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import ask_user, dry_run_option, yes_option
@@ -318,3 +319,20 @@ def _suggest_spreading(
             if is_spread and len(agent.get_process_info(f"{group}:*")) > 1:
                 command = f"restart {shlex.quote(group)} --rolling 1 --strategy LESS_LOADED"
                 log(f"to spread {group} over the hosts, run: supvisors {command}")
+
+
+@address_argument
+@click.argument("group", metavar="GROUP", help="Accept only this group.")
+@json_option
+@conf_option
+def accept(address: str, group: str = "", as_json: bool = False, conf: str | None = None) -> None:
+    """Accept the definitions of a host that has missed an update.
+
+    Use this if the host is meant to differ from the others. The warning ends, and the host is an
+    ordinary standby until it misses another update. It may also start a group again that the other
+    hosts have removed.
+    """
+    with waiting_for("the master to accept the command"):
+        server.connect(conf).accept_outdated(address, group=group)
+    scope = f" for {group}" if group else ""
+    print_result("accept_outdated", True, f"{address} is no longer outdated{scope}", as_json)

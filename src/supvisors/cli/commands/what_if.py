@@ -7,7 +7,7 @@ import click
 from supvisors.api.results import DryRunBody
 from supvisors.cli.command_group import command_group
 from supvisors.cli.command_table import top_level
-from supvisors.cli.commands.control import (
+from supvisors.cli.commands.programs import (
     args_option,
     check_start_selection,
     check_stop_selection,
@@ -32,7 +32,7 @@ from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.health import others_text, ready_text
 from supvisors.cli.show.tables import open_console, print_table
-from supvisors.domain.model import StartingStrategy
+from supvisors.domain.rules import StartingStrategy
 from supvisors.text.plain_text import json_text, printable
 
 

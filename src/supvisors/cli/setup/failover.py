@@ -16,13 +16,8 @@ from typing import Final
 from supvisors.cli.setup.places import problem_at
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, Settings
-from supvisors.domain.model import (
-    ALL_ADDRESSES,
-    RunningFailureStrategy,
-    StartingStrategy,
-    is_label,
-)
 from supvisors.domain.name_lists import first_names
+from supvisors.domain.rules import ALL_ADDRESSES, RunningFailureStrategy, StartingStrategy, is_label
 from supvisors.plugin.config.config_hook import SECTION
 from supvisors.rules import ClusterRules
 from supvisors.rules.cluster_rules import ManagedApplication

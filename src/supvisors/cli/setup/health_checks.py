@@ -11,7 +11,8 @@ from typing import Any, Final
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
-from supvisors.domain.model import Check, CheckKind, ProcessRule, namespec
+from supvisors.domain.model import namespec
+from supvisors.domain.rules import Check, CheckKind, ProcessRule
 from supvisors.domain.sections import LoadedChecks
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.plugin.config.config_hook import CHECK_PREFIX, allows_root, check_command

@@ -16,12 +16,7 @@ from supvisors.cli.top.agent_client import AgentConnection
 from supvisors.cli.top.port_reader import LIVE, PortReader, now_s
 from supvisors.cli.top.text import natural_key
 from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
-from supvisors.domain.model import (
-    AddressState,
-    HealthStatus,
-    ProcessStatus,
-    namespec,
-)
+from supvisors.domain.model import AddressState, HealthStatus, ProcessStatus, namespec
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 

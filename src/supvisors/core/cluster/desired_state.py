@@ -28,8 +28,8 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process_table import ChangeFeed
-from supvisors.domain.model import ExtraArgs
 from supvisors.domain.patterns import compile_pattern
+from supvisors.domain.rules import ExtraArgs
 
 
 class DesiredStates:

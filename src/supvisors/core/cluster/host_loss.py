@@ -26,8 +26,9 @@ from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember_loss
 from supvisors.core.state.process import Process
-from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
+from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessState
 from supvisors.domain.name_lists import abridged
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_NOTHING
 
 #: The maximum number of processes in the log entry about a lost host.

@@ -15,7 +15,8 @@ from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.outputs import PersistReports
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.domain.model import AddressState, ProcessInfo
+from supvisors.domain.model import AddressState
+from supvisors.domain.process_info import ProcessInfo
 
 
 class LastReports:

@@ -14,7 +14,8 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
+from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Phase
 
 #: How long a host may take to follow a new master before programs are placed without it.

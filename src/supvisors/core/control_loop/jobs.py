@@ -32,7 +32,7 @@ from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.runs import drain_of
 from supvisors.core.reconciler.status import own_status
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import ApplicationRule
+from supvisors.domain.rules import ApplicationRule
 from supvisors.domain.runs import Phase
 
 #: The commands that run a job now. The start of its application only resumes its schedule.

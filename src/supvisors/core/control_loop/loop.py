@@ -51,7 +51,8 @@ from supvisors.core.reconciler.requires import ITERATIONS_MAX
 from supvisors.core.reconciler.runs import is_same_run
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
-from supvisors.domain.model import ConciliationStrategy, application_of
+from supvisors.domain.model import application_of
+from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.

@@ -22,8 +22,9 @@ from supvisors.core.reconciler.requires import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.domain.model import ProcessRule, ProcessState, application_of
+from supvisors.domain.model import ProcessState, application_of
 from supvisors.domain.notice import Notice, wait_exit_missing
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import HealthState, Phase
 
 

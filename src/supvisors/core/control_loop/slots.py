@@ -29,18 +29,16 @@ from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.domain.model import (
-    ALL_ADDRESSES,
-    DEFAULT_TIMING,
-    ApplicationRule,
-    ConciliationStrategy,
-    ProcessInfo,
-    StartingStrategy,
-    application_of,
-    process_index,
-)
+from supvisors.domain.model import application_of, process_index
 from supvisors.domain.notice import Notice
 from supvisors.domain.permits import Fencing
+from supvisors.domain.process_info import DEFAULT_TIMING, ProcessInfo
+from supvisors.domain.rules import (
+    ALL_ADDRESSES,
+    ApplicationRule,
+    ConciliationStrategy,
+    StartingStrategy,
+)
 from supvisors.domain.runs import ACTIVE_PHASES, LoadedRules, ProgramReport, StartMode, UpdateStage
 
 

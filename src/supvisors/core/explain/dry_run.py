@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
-from supvisors.core.explain import texts
+from supvisors.core.explain import command_texts, texts
 from supvisors.core.explain.predicted_requires import requirements_of, resolve
 from supvisors.core.explain.predicted_update import PlannedUpdate, UpdatedSlots
 from supvisors.core.explain.standbys import DEFECT_TEXTS
@@ -43,12 +43,7 @@ from supvisors.core.reconciler.placement import defects_of, drawbacks_of
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import (
-    FAILED_HEALTH,
-    AddressState,
-    HealthState,
-    namespec,
-)
+from supvisors.domain.model import FAILED_HEALTH, AddressState, HealthState, namespec
 from supvisors.domain.notice import with_details
 from supvisors.domain.permits import Fencing, needed_of
 from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
@@ -126,7 +121,7 @@ def try_update(snapshot: SnapshotSource, update: PlannedUpdate) -> DryRunOutcome
         hosts = sorted(host for host in slot.reports if (slot.namespec, host) in update.stopped)
         is_left_down = each.status.state in DOWN_FOR_NOW and not slot.live_runs
         if hosts and is_left_down and slot.namespec in update.working and not slot.rule.schedule:
-            problems.append(texts.would_stay_down(cluster, each, hosts[0]))
+            problems.append(command_texts.would_stay_down(cluster, each, hosts[0]))
     return DryRunOutcome(outcome.commands, problems=tuple(problems))
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, Literal
 
-from supvisors.core.explain import texts
+from supvisors.core.explain import cause_texts, check_texts, status_texts, texts
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.records import Cause, CauseKind, Key
 from supvisors.core.reconciler.model import (
@@ -60,7 +60,7 @@ class _Plan:
         # The host may be reverting the update, so that another release starts than has failed.
         if self.is_in_update:
             return f"restarted during a configuration update on {self.cause.address}"
-        return texts.describe(self.cause, self.application)
+        return cause_texts.describe(self.cause, self.application)
 
 
 class Plans:
@@ -157,7 +157,7 @@ class Plans:
             self._note(
                 "a plan was overridden",
                 plan,
-                texts.describe(plan.overridden_by),
+                cause_texts.describe(plan.overridden_by),
                 code="plan_overridden",
             )
         elif plan.failure:
@@ -166,7 +166,7 @@ class Plans:
             self._note("a plan has ended", plan, code="plan_ended")
 
     def _note(self, reason: str, plan: _Plan, text: str = "", *, code: str) -> None:
-        published = texts.process_cause(plan.cause)
+        published = cause_texts.process_cause(plan.cause)
         facts = (
             ("who", plan.who),
             ("verb", plan.action),
@@ -244,11 +244,11 @@ def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
         elif status.reason is Reason.FENCING:
             yield f"waiting until the copy on {status.subject} must have stopped itself"
         elif _is_awaited_job(plan.slots[key]):
-            hint = texts.STOP_JOB.format(subject=name, application=name.partition(":")[0])
+            hint = status_texts.STOP_JOB.format(subject=name, application=name.partition(":")[0])
             yield f"the scheduled job {name} is still running on {status.cause.address}; {hint}"
-        elif status.state is State.STARTING and slot.run and texts.awaited_check(slot):
+        elif status.state is State.STARTING and slot.run and check_texts.awaited_check(slot):
             reported = slot.reported(slot.run)
-            check = (reported and reported.health_reason) or texts.readiness_check(slot.rule)
+            check = (reported and reported.health_reason) or check_texts.readiness_check(slot.rule)
             yield f"{slot.run.address}: waiting for {slot.namespec} to become ready ({check})"
 
 

@@ -5,12 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from supvisors.core.reconciler.model import (
-    Application,
-    Cluster,
-    Result,
-    Slot,
-)
+from supvisors.core.reconciler.model import Application, Cluster, Result, Slot
 from supvisors.core.reconciler.requires import (
     ITERATIONS_MAX,
     Requirements,
@@ -18,7 +13,8 @@ from supvisors.core.reconciler.requires import (
     process_standing,
     slot_standing,
 )
-from supvisors.domain.model import ApplicationRule, ProcessRule, application_of
+from supvisors.domain.model import application_of
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence, Set
 from dataclasses import dataclass
 
-from supvisors.core.explain.texts import is_allowed
+from supvisors.core.explain.host_texts import is_allowed
 from supvisors.core.reconciler.model import Application, Cluster, Slot, Unmet
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.reconciler.returns import has_returned

@@ -12,7 +12,7 @@ from enum import IntEnum, auto
 from typing import Final
 
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.explain import texts
+from supvisors.core.explain import cause_texts, texts
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
@@ -194,7 +194,7 @@ class ProgressTracker:
 
         first = fatal[min(fatal)]
         why = texts.explain(cluster, first)
-        self._processes.override(name, why, texts.failure_code(first))
+        self._processes.override(name, why, cause_texts.failure_code(first))
 
         is_new = name not in self._fatal
         self._fatal.add(name)

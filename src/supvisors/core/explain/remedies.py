@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from supvisors.core.explain import texts
+from supvisors.core.explain import host_texts
 from supvisors.core.findings import Action, action
 from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.placement import obstacle
@@ -95,7 +95,7 @@ def for_outage(
 
     # No host fits, so only the end of a drain could help.
     unplaced = [each.slot for each in outcomes if _lacks_host(each)]
-    why_not = texts.no_host(cluster, idle[0]) if idle else ""
+    why_not = host_texts.no_host(cluster, idle[0]) if idle else ""
     return _undrains(cluster, [*idle, *unplaced]), why_not
 
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
-from supvisors.core.explain.texts import is_allowed
+from supvisors.core.explain.host_texts import is_allowed
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
 from supvisors.core.reconciler.homes import Homes, missing_requirements

@@ -9,7 +9,7 @@ from typing import Final, Literal
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
-from supvisors.core.explain import texts
+from supvisors.core.explain import cause_texts, hints, host_texts, texts
 from supvisors.core.explain.jobs import describe_job
 from supvisors.core.explain.plans import Plans
 from supvisors.core.explain.processes.evidence import Evidence
@@ -50,14 +50,9 @@ from supvisors.core.view import (
     ProcessExplanation,
     SlotStatus,
 )
-from supvisors.domain.model import (
-    ALL_ADDRESSES,
-    AddressState,
-    CauseCode,
-    ProcessState,
-    application_of,
-)
+from supvisors.domain.model import AddressState, CauseCode, ProcessState, application_of
 from supvisors.domain.notice import Notice
+from supvisors.domain.rules import ALL_ADDRESSES
 
 #: A change of `self_fence` normally takes effect well within this time.
 FENCE_CHANGE_S: Final = 15
@@ -502,7 +497,7 @@ class Views:
         elif status.state is State.BLOCKED:
             blocker = self._blocker(status.subject)
         text = texts.explain(cluster, outcome, blocker)
-        hint = texts.hint(cluster, outcome, self._processes.info_at)
+        hint = hints.hint(cluster, outcome, self._processes.info_at)
         details = texts.status_details(outcome, self._processes.find(status.subject))
 
         if outcome.slot.rule.schedule:
@@ -540,12 +535,12 @@ def _may_be_misplaced(slot: Slot) -> bool:
 def _why_not(
     cluster: Cluster, slot: Slot, process: Process, address: Address, failed_hosts: Sequence[str]
 ) -> str:
-    if texts.is_allowed(cluster, slot, address.name):
+    if host_texts.is_allowed(cluster, slot, address.name):
         if address.state is not AddressState.RUNNING:
             return f"is {address.state.name}"
         if process.is_alive_at(address) and cluster.host(address.name).drain is None:
             return "already runs it"
-    return texts.why_not(cluster, slot, address.name, failed_hosts)
+    return host_texts.why_not(cluster, slot, address.name, failed_hosts)
 
 
 def _urgency(outcome: SlotOutcome) -> tuple[bool, bool, bool, str]:
@@ -559,13 +554,13 @@ def _why_not_with_status(
 ) -> str:
     """Do the same as `_why_not`, but also consider the failures and the cause of the next start."""
     slot = outcome.slot
-    failed_hosts = texts.failed_hosts_of(outcome)
+    failed_hosts = host_texts.failed_hosts_of(outcome)
     if _local_host(outcome) in ("", address.name):
         return _why_not(cluster, slot, process, address, failed_hosts)
 
     # Only another host is allowed. LOCAL may be the only reason that the program has no home.
     why = _why_not(cluster, replace(slot, home=slot.home or None), process, address, failed_hosts)
-    return why or f"is not the host that {texts.local_rule(slot, outcome.status.cause)} allows"
+    return why or f"is not the host that {host_texts.local_rule(slot, outcome.status.cause)} allows"
 
 
 def _local_host(outcome: SlotOutcome) -> str:
@@ -590,7 +585,7 @@ def _intent_of(name: str, desired: DesiredState, outcome: SlotOutcome | None) ->
     if desired.is_stopped:
         return _intent(desired.stop, name, "stopped")
     if outcome is not None and _is_stopped_locally(outcome) and (run := outcome.slot.run):
-        why = texts.describe(outcome.own_status.cause)
+        why = cause_texts.describe(outcome.own_status.cause)
         return Intent("process", name, "stopped", run.ended_at, run.address, why)
     if desired.start.kind in (CauseKind.NONE, CauseKind.RULES):
         return None
@@ -600,4 +595,4 @@ def _intent_of(name: str, desired: DesiredState, outcome: SlotOutcome | None) ->
 def _intent(cause: Cause, name: str, wanted: IntentState) -> Intent:
     by = cause.accepted_by or cause.address
     kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
-    return Intent(kind, name, wanted, cause.timestamp, by, texts.describe(cause))
+    return Intent(kind, name, wanted, cause.timestamp, by, cause_texts.describe(cause))

@@ -28,10 +28,10 @@ from supvisors.domain.model import (
     ExitFacts,
     ProcessEvent,
     ProcessFacts,
-    ProcessInfo,
     ProcessState,
     namespec,
 )
+from supvisors.domain.process_info import ProcessInfo
 
 #: Needed for every state change, and five times faster than `Enum.name`.
 _STATE_NAMES: Final = {state: state.name for state in ProcessState}

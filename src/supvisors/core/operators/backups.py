@@ -41,7 +41,8 @@ from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.rulebook import RuleBook, RulesRestorer, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
-from supvisors.domain.model import AddressState, RunningFailureStrategy, Topology, application_of
+from supvisors.domain.model import AddressState, Topology, application_of
+from supvisors.domain.rules import RunningFailureStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, Phase, Run
 
 _STOPPED_PHASES: Final = frozenset({Phase.STOPPED_BY_COMMAND, Phase.STOPPED_LOCALLY})

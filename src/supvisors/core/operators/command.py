@@ -32,19 +32,13 @@ from supvisors.core.protocol.records import (
     DesiredState,
     RulesRecord,
 )
-from supvisors.core.reconciler.model import (
-    Application,
-    Cluster,
-    Slot,
-)
+from supvisors.core.reconciler.model import Application, Cluster, Slot
 from supvisors.core.rejections import MasterNotReadyError, RequestRejectedError
 from supvisors.core.replication.table import TABLE_INCOMPLETE
 from supvisors.core.state.address import Address
 from supvisors.core.view import ClusterView
-from supvisors.domain.model import (
-    StartingStrategy,
-    SupvisorsState,
-)
+from supvisors.domain.model import SupvisorsState
+from supvisors.domain.rules import StartingStrategy
 
 Records = Iterator[DesiredState]
 #: The records that the master has written for a command.

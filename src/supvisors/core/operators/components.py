@@ -19,20 +19,13 @@ from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.removal import HostRemovals
 from supvisors.core.operators.start_checks import StartChecks
 from supvisors.core.protocol.messages import ClusterStop
-from supvisors.core.protocol.records import (
-    RunRecord,
-)
-from supvisors.core.reconciler.model import (
-    Cluster,
-    HostState,
-)
+from supvisors.core.protocol.records import RunRecord
+from supvisors.core.reconciler.model import Cluster, HostState
 from supvisors.core.rejections import MasterNotReadyError
 from supvisors.core.replication.table import Table
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.domain.model import (
-    ConciliationStrategy,
-)
+from supvisors.domain.rules import ConciliationStrategy
 
 
 @dataclass(frozen=True, kw_only=True)

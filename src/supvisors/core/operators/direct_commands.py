@@ -12,8 +12,8 @@ from functools import partial
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.explain import texts
-from supvisors.core.explain.texts import process_cause
+from supvisors.core.explain import check_texts, hints
+from supvisors.core.explain.cause_texts import process_cause
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.protocol.messages import CallResult, RpcAction
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
@@ -161,13 +161,16 @@ class DirectCommands:
 
         rule = self._processes.program_rule(part.namespec)
         info = self._processes.info_at(part.namespec, part.address.name)
-        hint = f". Hint: {texts.see_errors(info, part.address.name)}" if info is not None else ""
+        hint = f". Hint: {hints.see_errors(info, part.address.name)}" if info is not None else ""
         if run.health in FAILED_HEALTH:
-            return f"{part.namespec} keeps running, but {texts.missed_readiness(rule, run)}{hint}"
+            missed = check_texts.missed_readiness(rule, run)
+            return f"{part.namespec} keeps running, but {missed}{hint}"
         if run.is_alive:
             return None
         if run.awaits_readiness:
-            return f"{part.namespec} ended before {texts.readiness_check(rule)} had passed{hint}"
+            return (
+                f"{part.namespec} ended before {check_texts.readiness_check(rule)} had passed{hint}"
+            )
         return f"{part.namespec} is {'FATAL' if run.phase is Phase.START_FAILED else 'STOPPED'}"
 
     def _stop_result(self, command: _Command, part: _Target) -> str | None:

@@ -15,7 +15,7 @@ import msgspec
 
 from supvisors.core import rejections
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, REREAD_TIMEOUT_S, TIMEOUT_S
-from supvisors.core.explain.texts import process_cause
+from supvisors.core.explain.cause_texts import process_cause
 from supvisors.core.operators.command import Command, Written
 from supvisors.core.operators.commands.programs import StartPrograms
 from supvisors.core.operators.components import Components
@@ -26,7 +26,8 @@ from supvisors.core.protocol.messages import Call, CallResult
 from supvisors.core.protocol.outputs import CompleteRequest, RunLocal
 from supvisors.core.protocol.records import ClusterRecord, Deployment, DesiredState, RulesRecord
 from supvisors.core.rejections import MasterNotReadyError, RequestRejectedError
-from supvisors.domain.model import AddressState, ExtraArgs
+from supvisors.domain.model import AddressState
+from supvisors.domain.rules import ExtraArgs
 
 #: The timeouts of the queries for which a host runs a child process.
 _SLOW_QUERIES_S: Final = {"check": CHECK_TIMEOUT_S, "reread": REREAD_TIMEOUT_S}

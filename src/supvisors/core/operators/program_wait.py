@@ -10,20 +10,12 @@ from collections.abc import Iterator, Sequence
 from typing import ClassVar, Final
 
 from supvisors.core import rejections
-from supvisors.core.explain import texts
-from supvisors.core.operators.command import (
-    DesiredCommand,
-)
+from supvisors.core.explain import cause_texts, command_texts, hints, host_texts, texts
+from supvisors.core.operators.command import DesiredCommand
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.messages import CallResult
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-    DesiredState,
-    Key,
-    RunRecord,
-)
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     RETRIES,
@@ -35,11 +27,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
 from supvisors.core.reconciler.returns import is_arriving
-from supvisors.domain.model import (
-    AddressState,
-    HealthState,
-    application_of,
-)
+from supvisors.domain.model import AddressState, HealthState, application_of
 from supvisors.domain.notice import with_details
 
 #: A response names at most this many slots.
@@ -289,7 +277,7 @@ class ProgramWait(Wait):
     def obstacle(self, outcome: SlotOutcome) -> str:
         """Return a problem that the status of a program does not show, or ''."""
         # It should have been stopped and started again, but is disabled.
-        return texts.left_running(outcome.slot, is_drain=False) if self.restarts else ""
+        return command_texts.left_running(outcome.slot, is_drain=False) if self.restarts else ""
 
     def missed_host(self, slot: Slot) -> str:
         """Return the command's host if a single-instance program runs elsewhere, or ''."""
@@ -360,7 +348,7 @@ class ProgramWait(Wait):
         slot = outcome.slot
         is_absent = outcome.status.state is State.ABSENT and slot.replica != ""
         cluster = self.core.cluster
-        is_excluded = is_absent and not texts.is_allowed(cluster, slot, slot.replica)
+        is_excluded = is_absent and not host_texts.is_allowed(cluster, slot, slot.replica)
         return is_excluded and not self.host
 
     # --- the explanations ------------------------------------------------------------------
@@ -383,7 +371,7 @@ class ProgramWait(Wait):
 
         # A blocked slot needs no hint, because the program that blocks it is listed too.
         if is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE):
-            return f"{text}. Hint: {texts.hint(cluster, outcome, self.core.processes.info_at)}"
+            return f"{text}. Hint: {hints.hint(cluster, outcome, self.core.processes.info_at)}"
         return text
 
     def _elsewhere_problem(self, outcome: SlotOutcome, host: str) -> str:
@@ -394,7 +382,7 @@ class ProgramWait(Wait):
         if runs_on(outcome, host):
             return f"{name} still runs on {hosts}. Hint: run 'supvisors why {name}' to see why"
         cluster = self.core.cluster
-        why = texts.why_not(cluster, slot, host, texts.failed_hosts_of(outcome))
+        why = host_texts.why_not(cluster, slot, host, host_texts.failed_hosts_of(outcome))
         because = f", because {host} {why}" if why else ""
         return (
             f"{name} runs on {hosts} instead of {host}{because}. Hint: run 'supvisors why {name}' "
@@ -408,11 +396,11 @@ class ProgramWait(Wait):
             unreachable = unreachable_unfenced_host(self.core.cluster, slot)
             return _unconfirmed_stop(slot.namespec, unreachable) if unreachable else ""
         if not _is_ending(outcome):
-            by = texts.describe(slot.desired.start)
+            by = cause_texts.describe(slot.desired.start)
             return f"{slot.namespec} was not stopped, because a later command overrides this: {by}"
 
         cluster = self.core.cluster
-        if link := texts.broken_link(cluster, (run.address for run in slot.live_runs)):
+        if link := host_texts.broken_link(cluster, (run.address for run in slot.live_runs)):
             return f"{slot.namespec} has not stopped, because {link}. Hint: repair that link"
         if any(map(self.core.is_reachable, slot.live_runs)):
             return f"{slot.namespec} did not stop in time on {hosts}. Hint: check the process log"

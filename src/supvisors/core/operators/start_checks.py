@@ -8,7 +8,7 @@ from supvisors.core import rejections
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
-from supvisors.core.explain import texts
+from supvisors.core.explain import host_texts
 from supvisors.core.explain.pauses import release_hint
 from supvisors.core.protocol.records import (
     APPLICATION_STARTS,
@@ -19,10 +19,7 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler.homes import Homes
-from supvisors.core.reconciler.model import (
-    Application,
-    Slot,
-)
+from supvisors.core.reconciler.model import Application, Slot
 from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.placement import (
     LOADING_MAX,
@@ -37,11 +34,8 @@ from supvisors.core.reconciler.runs import is_moved_away
 from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
-from supvisors.domain.model import (
-    ExtraArgs,
-    StartingStrategy,
-    application_of,
-)
+from supvisors.domain.model import application_of
+from supvisors.domain.rules import ExtraArgs, StartingStrategy
 from supvisors.domain.runs import Phase
 
 
@@ -161,7 +155,9 @@ class StartChecks:
         obstacles = (obstacle(cluster, slot, each) for each in slot.candidates)
         if slot.desired.is_disabled or any(each in (None, Obstacle.LATE) for each in obstacles):
             return
-        raise RequestRejectedError("FAILED", f"{slot.namespec}: {texts.no_host(cluster, slot)}")
+        raise RequestRejectedError(
+            "FAILED", f"{slot.namespec}: {host_texts.no_host(cluster, slot)}"
+        )
 
     def check_host(self, process: Process, host: str, *, starts: bool) -> None:
         """Reject a named host that is drained or unavailable or, for a start, unsuitable."""
@@ -173,7 +169,7 @@ class StartChecks:
         if not starts and cluster.host(host).accepts_starts:
             return
         slot = self._control_loop.slot(self._slots.key_at(name, host))
-        if why := texts.why_not(cluster, slot, host):
+        if why := host_texts.why_not(cluster, slot, host):
             text = (
                 f"{name} cannot run on {host}, because that host {why}. Hint: run 'supvisors why "
                 f"{name}' to see where it can run"
@@ -249,8 +245,8 @@ class StartChecks:
         """Reject a start with the strategy LOCAL if the operator's host cannot run the program."""
         cluster = self._slots.cluster(may_act=False)
         host = "" if cause.address else local_host(cluster, application, slot, cause)
-        if host and texts.why_not(cluster, slot, host):
-            text = f"{slot.namespec}: {texts.no_local_host(cluster, slot, host, cause)}"
+        if host and host_texts.why_not(cluster, slot, host):
+            text = f"{slot.namespec}: {host_texts.no_local_host(cluster, slot, host, cause)}"
             usual = "give the command on another host, or choose another strategy"
             raise RequestRejectedError("FAILED", f"{text}. Hint: {release_hint(slot) or usual}")
 
@@ -260,7 +256,7 @@ class StartChecks:
         if slot.home is None or not host:
             self.check_fits(slot)
         elif host not in slot.home:
-            why = texts.why_not(cluster, slot, host)
+            why = host_texts.why_not(cluster, slot, host)
             text = (
                 f"{slot.namespec} cannot run on {host}, because that host {why}. Hint: a colocated "
                 "application moves only as a whole, so name all its running processes, or run "

@@ -25,9 +25,7 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.domain.model import (
-    application_of,
-)
+from supvisors.domain.model import application_of
 
 
 class Changes:

@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, confirms_off, overridden
-from supvisors.core.explain.texts import describe, log_facts
+from supvisors.core.explain.cause_texts import describe, log_facts
 from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.protocol.messages import Call, CallResult, Location
 from supvisors.core.protocol.records import (

@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.explain.texts import process_cause
+from supvisors.core.explain.cause_texts import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
@@ -24,14 +24,9 @@ from supvisors.core.reconciler.requires import Requirements, entries_of
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
-from supvisors.domain.model import (
-    AGENT_GROUP,
-    CheckKind,
-    Distribution,
-    ProcessRule,
-    RunningFailureStrategy,
-    Timing,
-)
+from supvisors.domain.model import AGENT_GROUP
+from supvisors.domain.process_info import Timing
+from supvisors.domain.rules import CheckKind, Distribution, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     Instruction,

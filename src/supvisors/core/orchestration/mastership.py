@@ -11,13 +11,9 @@ from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.orchestration.system_stop import SystemStop
 from supvisors.core.protocol.messages import ClusterStop, Vote
-from supvisors.core.protocol.records import (
-    ClusterRecord,
-)
+from supvisors.core.protocol.records import ClusterRecord
 from supvisors.core.shared import Shared
-from supvisors.domain.model import (
-    SupvisorsState,
-)
+from supvisors.domain.model import SupvisorsState
 
 _STOP_TRIGGERS: Final = {
     "restart": StateTrigger.RESTART_ORDERED,

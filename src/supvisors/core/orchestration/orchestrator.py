@@ -44,10 +44,7 @@ from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.system_stop import ending_after
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.protocol.messages import Call
-from supvisors.core.protocol.records import (
-    Key,
-    slot_key,
-)
+from supvisors.core.protocol.records import Key, slot_key
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.rulebook import RulesRestorer
 from supvisors.core.shared import Shared
@@ -55,14 +52,9 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import AddressSet
 from supvisors.core.state.history import remember
 from supvisors.core.state.process import Process
-from supvisors.domain.model import (
-    ConciliationStrategy,
-    ExtraArgs,
-    ProcessInfo,
-    StartingStrategy,
-    SupvisorsState,
-    application_of,
-)
+from supvisors.domain.model import SupvisorsState, application_of
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ConciliationStrategy, ExtraArgs, StartingStrategy
 from supvisors.domain.runs import BY_SHUTDOWN
 
 

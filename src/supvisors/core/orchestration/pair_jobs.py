@@ -21,8 +21,8 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
+from supvisors.core.explain.cause_texts import process_cause
 from supvisors.core.explain.jobs import CLOCK_ERROR_MAX_S
-from supvisors.core.explain.texts import process_cause
 from supvisors.core.orchestration.scheduler import (
     SHORT_STOP_S,
     TIMES_PER_TICK_MAX,

@@ -8,7 +8,7 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.explain.texts import HOST_CODES, process_cause
+from supvisors.core.explain.cause_texts import HOST_CODES, process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import Key
 from supvisors.core.reconciler.model import PENDING_MAX, Command, SlotOutcome

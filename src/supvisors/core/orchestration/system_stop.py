@@ -14,13 +14,13 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.explain.texts import log_facts, process_cause
+from supvisors.core.explain.cause_texts import log_facts, process_cause
 from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
 from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, ClusterRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 
 #: How long the others may take to announce the shutdown in their heartbeats.
 FOLLOW_S: Final = 3.0

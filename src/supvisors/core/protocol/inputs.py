@@ -38,8 +38,10 @@ from supvisors.core.protocol.records import (
     RulesRecord,
 )
 from supvisors.domain.immutable import immutable
-from supvisors.domain.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
+from supvisors.domain.model import ExitFacts, ProcessState
 from supvisors.domain.notice import Notice
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ExtraArgs
 from supvisors.domain.runs import BY_NOTHING, ProcessCause, ProgramReport
 
 

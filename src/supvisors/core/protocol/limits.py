@@ -9,7 +9,8 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
-from supvisors.domain.model import LABEL_LENGTH_MAX, LABELS_MAX, TEXT_LENGTH_MAX
+from supvisors.domain.model import TEXT_LENGTH_MAX
+from supvisors.domain.rules import LABEL_LENGTH_MAX, LABELS_MAX
 from supvisors.domain.runs import SELF_FENCE_MAX_S
 
 NUMBER_MAX: Final = 2**63 - 1

@@ -34,11 +34,11 @@ from supvisors.domain.model import (
     HealthStatus,
     ProcessEvent,
     ProcessFacts,
-    ProcessInfo,
     ProcessStatus,
     SupvisorsState,
 )
 from supvisors.domain.notice import Notice
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, ProgramReport, RunCommand
 
 

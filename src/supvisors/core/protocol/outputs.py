@@ -25,8 +25,9 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.immutable import immutable
-from supvisors.domain.model import Body, ProcessFacts, ProcessInfo
+from supvisors.domain.model import Body, ProcessFacts
 from supvisors.domain.permits import PermitConfig
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_NOTHING, Instructions, ProcessCause, RunCommand
 
 LogValue = str | int | float | bool | None

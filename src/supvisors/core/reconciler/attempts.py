@@ -26,7 +26,7 @@ from supvisors.core.reconciler.placement import Obstacle, host_for, kept_host, o
 from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_final
 from supvisors.domain.immutable import immutable
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: The pause before each restart of a failed program. The last one is repeated without a limit.

@@ -12,7 +12,7 @@ from supvisors.core.reconciler.permits import awaited_permit
 from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.reconciler.runs import fenced_s
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 

@@ -13,7 +13,7 @@ from supvisors.core.reconciler.model import Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.moves import strays_after_conflict, works_elsewhere
 from supvisors.core.reconciler.observe import assigned_runs
 from supvisors.core.reconciler.runs import drain_of, is_moved_away, restart_cause
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import HealthState, Phase
 
 #: The conciliation strategies that choose one of the running copies.

@@ -21,7 +21,7 @@ from supvisors.core.reconciler.runs import (
     is_final,
     is_moved_away,
 )
-from supvisors.domain.model import RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy, StartingFailureStrategy
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: The ends of a run that were caused by its host.

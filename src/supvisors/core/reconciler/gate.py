@@ -27,7 +27,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.runs import is_lingering, restart_cause
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import StartingFailureStrategy
+from supvisors.domain.rules import StartingFailureStrategy
 from supvisors.domain.runs import Phase
 
 #: The starts that follow the start sequence of the applications.

@@ -23,7 +23,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.runs import is_same_run, is_superseded, while_stopping
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from supvisors.domain.runs import Phase
 
 #: The failure strategies by which one crash ends the whole cluster.

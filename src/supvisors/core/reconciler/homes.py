@@ -27,12 +27,8 @@ from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.reconciler.returns import drained_origin
 from supvisors.core.reconciler.runs import is_superseded
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import (
-    ConciliationStrategy,
-    Distribution,
-    StartingStrategy,
-    application_of,
-)
+from supvisors.domain.model import application_of
+from supvisors.domain.rules import ConciliationStrategy, Distribution, StartingStrategy
 
 #: The cause of each start that is due, by namespec.
 Starts = Mapping[str, Cause]

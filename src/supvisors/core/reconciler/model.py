@@ -20,14 +20,14 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.domain.immutable import immutable, replace
-from supvisors.domain.model import (
-    FAILED_HEALTH,
+from supvisors.domain.model import FAILED_HEALTH
+from supvisors.domain.permits import Fencing
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     StartingStrategy,
 )
-from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import (
     HOST_FAILURES_MAX,
     STABLE_S,

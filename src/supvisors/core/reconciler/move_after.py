@@ -28,7 +28,7 @@ from supvisors.core.reconciler.model import Cluster, Slot, StayReason
 from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import is_same_run, is_stopped, is_stopped_by_operator
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import START_ALLOWANCE_S
+from supvisors.domain.rules import START_ALLOWANCE_S
 from supvisors.domain.runs import STABLE_S, Phase
 
 #: The proof time of a program without a liveness check.

@@ -116,7 +116,7 @@ from supvisors.core.reconciler.runs import (
     while_stopping,
 )
 from supvisors.domain.immutable import immutable, replace
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import SLOW_STOP_S, HealthState, Phase
 
 #: The causes for which all programs leave a host.

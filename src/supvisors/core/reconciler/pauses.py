@@ -18,13 +18,13 @@ from supvisors.core.protocol.records import RunRecord
 from supvisors.core.reconciler.model import Application, Cluster, HostState, PermitWait, Slot
 from supvisors.core.reconciler.permits import awaited_permit
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import (
+from supvisors.domain.permits import Fencing
+from supvisors.domain.rules import (
     Distribution,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
-from supvisors.domain.permits import Fencing
 from supvisors.domain.runs import Phase
 
 

@@ -21,7 +21,7 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.move_after import reason_to_wait
 from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.returns import departure_for, drained_origin
-from supvisors.domain.model import Distribution, StartingStrategy
+from supvisors.domain.rules import Distribution, StartingStrategy
 from supvisors.domain.runs import Defect, Phase
 
 LOADING_MAX: Final = 100

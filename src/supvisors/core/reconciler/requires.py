@@ -21,7 +21,8 @@ from supvisors.core.reconciler.model import (
     State,
     Unmet,
 )
-from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule, application_of
+from supvisors.domain.model import FAILED_HEALTH, application_of
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import HealthState
 
 #: How often entries are computed again from results that depend on other entries. Each iteration

@@ -17,7 +17,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.permits import depends_on_master
-from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, SLOW_STOP_S, Phase
 
 #: How much longer than `stopwaitsecs` other programs wait for a stop.

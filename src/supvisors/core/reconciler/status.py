@@ -42,7 +42,7 @@ from supvisors.core.reconciler.runs import (
     while_stopping,
 )
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy
 from supvisors.domain.runs import Phase, StartMode, UpdateStage
 
 #: How long later programs wait for a start that its host has not confirmed.

@@ -12,13 +12,8 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from supvisors.domain.formula import FormulaTally
-from supvisors.domain.model import (
-    ApplicationState,
-    ApplicationStatus,
-    ProcessRule,
-    ProcessState,
-    ProcessStatus,
-)
+from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessState, ProcessStatus
+from supvisors.domain.rules import ProcessRule
 
 _COUNTED_AS: Final[Mapping[ProcessState, ApplicationState]] = {
     ProcessState.STARTING: ApplicationState.STARTING,

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from supvisors.domain.model import AGENT_GROUP, PRESENT_STATES, CauseCode, ProcessInfo, ProcessState
+from supvisors.domain.model import AGENT_GROUP, PRESENT_STATES, CauseCode, ProcessState
+from supvisors.domain.process_info import ProcessInfo
 
 #: This many consecutive crashes are a crash loop.
 LOOP_CRASHES: Final = 3

@@ -11,7 +11,8 @@ from typing import Final
 from supvisors.core.clock import NS_PER_MS
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, Transition
+from supvisors.domain.model import ExitFacts, ProcessState
+from supvisors.domain.process_info import ProcessInfo, Transition
 
 TRANSITIONS_MAX: Final = 8
 

@@ -21,18 +21,16 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.application_table import Share
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
-    DEFAULT_TIMING,
     FAILED_HEALTH,
     PRESENT_STATES,
     HealthState,
     HealthStatus,
-    ProcessInfo,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
-    Transition,
     namespec,
 )
+from supvisors.domain.process_info import DEFAULT_TIMING, ProcessInfo, Transition
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, ProgramKind
 
 #: The merged state is the first of these that any address reports.

@@ -38,16 +38,9 @@ from supvisors.core.state.process import (
     info_after,
 )
 from supvisors.core.state.reports import Reports
-from supvisors.domain.model import (
-    ApplicationRule,
-    HealthState,
-    HealthStatus,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    ProcessStatus,
-    Timing,
-)
+from supvisors.domain.model import HealthState, HealthStatus, ProcessState, ProcessStatus
+from supvisors.domain.process_info import ProcessInfo, Timing
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import (
     PROGRAMS_MAX,
     REPORTS_MAX,

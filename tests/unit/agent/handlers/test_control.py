@@ -17,16 +17,14 @@ from supvisors.agent.handlers import (
 from supvisors.core.protocol.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent, PlanStatus
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState, SupvisorsState, SupvisorsStatus
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
     ExtraArgs,
-    ProcessInfo,
     ProcessRule,
-    ProcessState,
     StartingStrategy,
-    SupvisorsState,
-    SupvisorsStatus,
 )
 from tests.support.agent.contexts import VIEW, WEB_2, context_for
 from tests.support.command_requests import request_of

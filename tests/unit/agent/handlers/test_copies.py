@@ -10,7 +10,8 @@ import pytest
 from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
-from supvisors.domain.model import DEFAULT_TIMING, PRESENT_STATES, ProcessInfo, ProcessState
+from supvisors.domain.model import PRESENT_STATES, ProcessState
+from supvisors.domain.process_info import DEFAULT_TIMING, ProcessInfo
 from supvisors.rules import parse_rules
 from tests.support.agent.contexts import ALPHA, BETA, VIEW, context_for
 

@@ -12,19 +12,16 @@ from supvisors.agent.handlers import CommandRejectedError, perform
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
 from supvisors.core.view import Intent, ProcessExplanation, SlotStatus
-from supvisors.domain.model import (
-    AddressState,
+from supvisors.domain.model import AddressState, ExitFacts, ProcessState
+from supvisors.domain.process_info import ProcessInfo, Transition
+from supvisors.domain.rules import (
     ApplicationRule,
     Check,
     CheckKind,
-    ExitFacts,
-    ProcessInfo,
     ProcessRule,
-    ProcessState,
     RunningFailureStrategy,
     StartingFailureStrategy,
     StartingStrategy,
-    Transition,
 )
 from supvisors.domain.runs import CauseCode, ProcessCause
 from supvisors.rules.checks import CHECK_ELEMENTS

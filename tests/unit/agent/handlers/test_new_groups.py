@@ -11,8 +11,9 @@ import pytest
 from supvisors.agent.handlers import CommandContext, CommandRejectedError, Verified, perform
 from supvisors.api.table import SPECS
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.domain.model import AddressState, ProcessInfo, ProcessState
+from supvisors.domain.model import AddressState, ProcessState
 from supvisors.domain.notice import RULE_OPTIONS_INVALID, Notice
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import LoadedRules
 from tests.support.agent.contexts import ALPHA, BETA, VIEW, context_for
 from tests.support.messages import assert_mentions

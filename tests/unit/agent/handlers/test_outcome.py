@@ -7,7 +7,8 @@ import pytest
 from supvisors.agent.handlers import CommandContext, CommandRejectedError, outcome
 from supvisors.agent.handlers.programs import start_programs, stop_programs
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from tests.support.agent.contexts import VIEW, context_for
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.agent.handlers import CommandContext, perform
 from supvisors.core.rulebook import NO_RULES
-from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.agent.contexts import STRATEGIES
 from tests.support.core.managed import ManagedCluster
 

@@ -13,16 +13,15 @@ from supvisors.core.protocol.outputs import EventOutput, Publish
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,
-    ApplicationRule,
     ApplicationState,
     ApplicationStatus,
     Body,
     HealthState,
     HealthStatus,
-    ProcessRule,
     ProcessState,
     ProcessStatus,
 )
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.agent.relay import RelayCluster, run_scenario
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.journal.harness import until

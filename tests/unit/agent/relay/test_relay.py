@@ -15,19 +15,9 @@ from supvisors.api.roles import Role
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.protocol.outputs import Publish
 from supvisors.daemon.clock import wall_clock_ms
-from supvisors.domain.model import (
-    AddressState,
-    AddressStatus,
-    ProcessEvent,
-    ProcessState,
-)
+from supvisors.domain.model import AddressState, AddressStatus, ProcessEvent, ProcessState
 from supvisors.journal import PageRead
-from tests.support.agent.relay import (
-    TICK_S,
-    RelayCluster,
-    application,
-    run_scenario,
-)
+from tests.support.agent.relay import TICK_S, RelayCluster, application, run_scenario
 from tests.support.journal.harness import until
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.protocol.outputs import AppendRecord, PersistDesiredState
 from supvisors.core.protocol.records import NO_CAUSE, RULES
-from supvisors.domain.model import ExtraArgs
+from supvisors.domain.rules import ExtraArgs
 from tests.support.core.desired import EACH, ON_REQUEST, UNMANAGED, WEB, Parts, command
 from tests.support.core.stage import of
 

@@ -8,8 +8,8 @@ from supvisors.core.protocol.inputs import ProbeReport
 from supvisors.core.protocol.messages import AbsentPeer, HostLost, Vote
 from supvisors.core.protocol.outputs import AppendRecord
 from supvisors.domain.model import AddressState as A
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL, of

@@ -31,14 +31,9 @@ from supvisors.core.protocol.outputs import (
     WriteLease,
 )
 from supvisors.core.protocol.records import Cause, DesiredState
-from supvisors.domain.model import (
-    AddressState,
-    ApplicationRule,
-    ProcessInfo,
-    ProcessRule,
-    ProcessState,
-    Topology,
-)
+from supvisors.domain.model import AddressState, ProcessState, Topology
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.roles import DOWN, UP, RoleStage, director, member

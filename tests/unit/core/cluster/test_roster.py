@@ -28,7 +28,8 @@ from supvisors.core.protocol.outputs import (
     RunLocal,
     WriteLease,
 )
-from supvisors.domain.model import ExtraArgs, ProcessState, SupvisorsState, Topology
+from supvisors.domain.model import ProcessState, SupvisorsState, Topology
+from supvisors.domain.rules import ExtraArgs
 from tests.support.core.commands import command_for
 from tests.support.core.linked import LinkedCluster, entry
 from tests.support.core.notices import warned

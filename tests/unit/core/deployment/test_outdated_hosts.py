@@ -10,8 +10,9 @@ import pytest
 from supvisors.agent.dump import Dump, write_dump
 from supvisors.core.explain.health import assess_health
 from supvisors.core.protocol.records import ReleaseMark
-from supvisors.domain.model import HealthLevel, ProcessInfo
+from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import ProgramKind
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.managed import ManagedCluster, ranks

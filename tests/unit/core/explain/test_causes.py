@@ -12,8 +12,9 @@ from supvisors.agent.handlers.queries import cluster_summary
 from supvisors.cli.show.causes import awaiting_master, headline
 from supvisors.core.explain.health import group_problems
 from supvisors.core.protocol.messages import Absence
-from supvisors.domain.model import AlarmState, AlarmStatus, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import AlarmState, AlarmStatus
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_SHUTDOWN
 from supvisors.web.hooks.conditions import alarm_condition
 from tests.support.agent.contexts import context_for

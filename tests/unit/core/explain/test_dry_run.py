@@ -16,11 +16,11 @@ from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.outputs import Output
 from supvisors.core.reconciler.observe import observe
 from supvisors.core.rejections import RequestRejectedError
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState
+from supvisors.domain.rules import (
     ApplicationRule,
     Distribution,
     ProcessRule,
-    ProcessState,
     RunningFailureStrategy,
     StartingStrategy,
 )

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core import Policy
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.notice import format_duration
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.domain.model import ProcessState as S
-from supvisors.domain.notice import format_duration
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster, ranks

@@ -17,15 +17,8 @@ from supvisors.cli.show.causes import headline
 from supvisors.core.explain.dry_run import fencing_warning, suspension_note
 from supvisors.core.explain.health import AlarmWatch
 from supvisors.core.protocol.outputs import InstructPlugin, LogEntry, Output, RunLocal
-from supvisors.domain.model import (
-    AlarmState,
-    AlarmStatus,
-    ApplicationRule,
-    Failover,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import AlarmState, AlarmStatus, ProcessState
+from supvisors.domain.rules import ApplicationRule, Failover, ProcessRule, RunningFailureStrategy
 from supvisors.journal import HistoryEntry
 from supvisors.journal.system_history import SystemHistory
 from supvisors.web.hooks.conditions import alarm_condition

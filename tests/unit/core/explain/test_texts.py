@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from supvisors.core.explain import stays, texts
+from supvisors.core.explain import cause_texts, hints, host_texts, status_texts, stays, texts
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import (
     Cluster,
@@ -18,7 +18,7 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.simulation.golden.steps import STEPS_MAX, step
 from tests.support.core.dump import read_dump
@@ -34,12 +34,12 @@ def slot(rule: ProcessRule, *candidates: str) -> Slot:
 
 
 def test_every_state_and_reason_has_an_explanation_text() -> None:
-    assert {state for state, _ in texts.TEXTS} == set(State)
-    assert {reason for _, reason in texts.TEXTS} == set(Reason)
+    assert {state for state, _ in status_texts.TEXTS} == set(State)
+    assert {reason for _, reason in status_texts.TEXTS} == set(Reason)
 
 
 def test_every_explanation_is_one_sentence() -> None:
-    assert [text for text, _ in texts.TEXTS.values() if ". " in text] == []
+    assert [text for text, _ in status_texts.TEXTS.values() if ". " in text] == []
 
 
 @pytest.mark.slow
@@ -52,12 +52,14 @@ def test_every_status_in_the_golden_cases_is_explained() -> None:
         for _ in range(STEPS_MAX):
             results, following = step(dump)
             for outcome in (each for result in results for each in result.outcomes):
-                assert (outcome.status.state, outcome.status.reason) in texts.TEXTS, path.name
+                assert (outcome.status.state, outcome.status.reason) in status_texts.TEXTS, (
+                    path.name
+                )
                 reason = texts.explain(dump.cluster, outcome)
                 assert reason, path.name
                 status_text = reason.removesuffix(f". {stays.outlook(dump.cluster, outcome)}")
                 assert ". " not in status_text, "a reason is one sentence, apart from its outlook"
-                hint = texts.hint(dump.cluster, outcome)
+                hint = hints.hint(dump.cluster, outcome)
                 assert hint or outcome.status.state not in STUCK, path.name
             if following == dump:
                 break
@@ -66,17 +68,17 @@ def test_every_status_in_the_golden_cases_is_explained() -> None:
 
 @pytest.mark.parametrize("kind", [kind for kind in CauseKind if kind])
 def test_only_commands_are_attributed_to_an_operator(kind: CauseKind) -> None:
-    text = texts.describe(Cause(5, kind, subject="shop:web", address="beta", strategy="STOP"))
+    text = cause_texts.describe(Cause(5, kind, subject="shop:web", address="beta", strategy="STOP"))
     is_command = list(CauseKind).index(kind) <= list(CauseKind).index(CauseKind.MANUAL_STOP)
     assert text
     assert text.startswith("an operator") == is_command
-    is_operator = texts.process_cause(Cause(5, kind)).code is CauseCode.OPERATOR
+    is_operator = cause_texts.process_cause(Cause(5, kind)).code is CauseCode.OPERATOR
     assert is_operator == (is_command and kind is not CauseKind.CLUSTER_END)
 
 
 def test_description_of_a_command_names_its_request_id_and_operator() -> None:
     cause = Cause(5, CauseKind.START_APPLICATION, "alpha#3", "ann", "shop")
-    assert texts.process_cause(cause) == ProcessCause(
+    assert cause_texts.process_cause(cause) == ProcessCause(
         CauseCode.OPERATOR, "an operator (ann) started shop", "start_application request alpha#3"
     )
 
@@ -85,9 +87,9 @@ def test_description_of_a_command_names_its_request_id_and_operator() -> None:
 @pytest.mark.parametrize("kind", [kind for kind in CauseKind if kind])
 def test_only_the_details_name_a_strategy_or_a_request(kind: CauseKind, request_id: str) -> None:
     cause = Cause(5, kind, request_id, subject="shop:web", address="beta", strategy="INFANTICIDE")
-    sentence = texts.describe(cause, "shop:web", "gamma")
+    sentence = cause_texts.describe(cause, "shop:web", "gamma")
     assert not re.search("[A-Z]{2}|[#_]", sentence)
-    found = texts.process_cause(cause, "shop:web", "gamma")
+    found = cause_texts.process_cause(cause, "shop:web", "gamma")
     assert found.text == sentence
     assert request_id in found.details
     assert re.search("INFANTICIDE|RESTART_|STOP|autorestart|self_fence", found.details)
@@ -103,7 +105,7 @@ def test_only_the_details_name_a_strategy_or_a_request(kind: CauseKind, request_
 )
 def test_only_a_start_on_another_host_is_called_a_move(started_on: str, sentence: str) -> None:
     cause = Cause(kind=CauseKind.HOST_LOST, subject="shop:web", address="beta")
-    assert texts.describe(cause, "shop:web", started_on) == sentence
+    assert cause_texts.describe(cause, "shop:web", started_on) == sentence
 
 
 @pytest.mark.parametrize(
@@ -134,7 +136,7 @@ def test_hint_for_a_lost_program_offers_a_start_only_if_another_host_is_allowed(
 ) -> None:
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
     outcome = SlotOutcome(slot(ProcessRule(), *hosts), status, status)
-    hint = texts.hint(Cluster({"beta": Host(), "gamma": UP}), outcome)
+    hint = hints.hint(Cluster({"beta": Host(), "gamma": UP}), outcome)
     assert "bring beta back" in hint
     assert ("supvisors start" in hint) == can_move
 
@@ -144,7 +146,7 @@ def test_hint_for_a_lost_program_offers_a_start_only_if_another_host_is_allowed(
 def test_hint_suggests_tail_only_if_the_host_reports(reason: Reason, state: HostState) -> None:
     status = Status(State.FAILED, reason, "beta")
     replica = Slot("shop:web", "beta", ProcessRule(), DesiredState("shop:web"), ("beta",))
-    hint = texts.hint(Cluster({"beta": Host(state)}), SlotOutcome(replica, status, status))
+    hint = hints.hint(Cluster({"beta": Host(state)}), SlotOutcome(replica, status, status))
     assert ("supvisors tail" in hint) == (state is HostState.REPORTING)
 
 
@@ -158,7 +160,7 @@ def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
         "f": UP,
     }
     rule = ProcessRule(expected_loading=40, addresses=tuple("bcdef"))
-    assert texts.no_host(Cluster(hosts), slot(rule, *"bcef"), ["f"]) == (
+    assert host_texts.no_host(Cluster(hosts), slot(rule, *"bcef"), ["f"]) == (
         "no host can run it: a is not among the addresses in its rule; b is not running; "
         "c is drained; "
         "d does not have the program; "
@@ -169,5 +171,5 @@ def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
 
 def test_unschedulable_message_lists_only_some_hosts_of_a_large_cluster() -> None:
     hosts = {f"h{number}": Host() for number in range(1000)}
-    text = texts.no_host(Cluster(hosts), slot(ProcessRule(), *hosts))
+    text = host_texts.no_host(Cluster(hosts), slot(ProcessRule(), *hosts))
     assert text.endswith("h9 is not running; and 990 more")

@@ -11,16 +11,10 @@ from supvisors.core.protocol.outputs import LogEntry
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import State
 from supvisors.core.view import PlanStatus
-from supvisors.domain.model import (
-    ApplicationRule,
-    ApplicationStatus,
-    ExitFacts,
-    ProcessInfo,
-    ProcessRule,
-    ProcessStatus,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ApplicationStatus, ExitFacts, ProcessStatus
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.dump import read_dump
 from tests.support.core.managed import ManagedCluster, ranks

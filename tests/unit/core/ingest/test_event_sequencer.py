@@ -11,8 +11,9 @@ from supvisors.core.protocol.inputs import HistoryReceived, Started
 from supvisors.core.protocol.limits import PUBLISHED_MAX
 from supvisors.core.protocol.messages import EventHistory, PublishedEvent
 from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
-from supvisors.domain.model import AddressState, ProcessEvent, ProcessInfo
+from supvisors.domain.model import AddressState, ProcessEvent
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_AUTOSTART, ProcessCause
 from tests.support.core.stage import Stage, changed, of, stage
 

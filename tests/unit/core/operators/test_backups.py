@@ -9,12 +9,8 @@ import pytest
 from supvisors.core.protocol.inputs import MasterRequest, Started
 from supvisors.core.protocol.messages import Fence, RosterEntry
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, RulesRecord
-from supvisors.domain.model import (
-    ApplicationRule,
-    ProcessRule,
-    ProcessState,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ProcessState
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.core.commands import command_for
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster

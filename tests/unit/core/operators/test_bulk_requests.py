@@ -7,7 +7,8 @@ import pytest
 from supvisors.core.operators.command import Command
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.outputs import CompleteRequest
-from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.commands import command_for, preview
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, S

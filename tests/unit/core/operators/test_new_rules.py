@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.records import RulesRecord
-from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.commands import command_for
 from tests.support.core.executing import ExecutingCluster
 

@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from supvisors.core.protocol.outputs import CompleteRequest, SendCall
-from supvisors.domain.model import ApplicationState, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ApplicationState
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
 from tests.support.messages import assert_mentions

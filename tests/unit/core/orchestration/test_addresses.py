@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule, RunningFailureStrategy
 from supvisors.domain.notice import Notice
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import Origin
 from tests.support.core.desired import Parts
 from tests.support.core.fixed_rules import FixedRules

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 from supvisors.core.protocol.messages import ClusterStop, Vote
 from supvisors.core.protocol.records import Cause, CauseKind
-from supvisors.domain.model import ProcessRule, SupvisorsState
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.model import SupvisorsState
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL

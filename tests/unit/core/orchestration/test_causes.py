@@ -8,15 +8,9 @@ import pytest
 
 from supvisors.core.protocol.messages import PublishedEvent
 from supvisors.core.protocol.outputs import Publish
-from supvisors.domain.model import (
-    ExitFacts,
-    ProcessEvent,
-    ProcessFacts,
-    ProcessRule,
-    ProcessStatus,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessStatus
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL

@@ -8,8 +8,9 @@ from supvisors.core.orchestration.cleanup import MISSING_S, PERIOD_S
 from supvisors.core.protocol.inputs import ReportsChanged
 from supvisors.core.protocol.records import Key
 from supvisors.core.replication import replica
-from supvisors.domain.model import ProcessInfo, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import ProgramReport
 from tests.support.core.executing import ExecutingCluster
 

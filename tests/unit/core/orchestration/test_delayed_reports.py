@@ -6,7 +6,8 @@ import pytest
 
 from supvisors.core.protocol.inputs import Input, StreamRecordReceived
 from supvisors.core.protocol.outputs import Output, Publish
-from supvisors.domain.model import ApplicationStatus, ProcessRule, ProcessState
+from supvisors.domain.model import ApplicationStatus, ProcessState
+from supvisors.domain.rules import ProcessRule
 from tests.support.core.executing import ExecutingCluster
 
 HOSTS = ("alpha", "beta", "gamma")

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.notices import warned
 from tests.support.core.stage import LOCAL

@@ -8,8 +8,8 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.protocol.outputs import SendHeartbeat
-from supvisors.domain.model import ConciliationStrategy, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ConciliationStrategy, ProcessRule, RunningFailureStrategy
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND, BY_SHUTDOWN
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL

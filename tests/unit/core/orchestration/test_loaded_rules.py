@@ -8,15 +8,15 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.reconciler.model import State
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import (
     ApplicationRule,
     Distribution,
     Failover,
-    ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import LoadedRules
 from tests.support.core.managed import ManagedCluster
 

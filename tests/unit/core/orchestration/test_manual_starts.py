@@ -9,16 +9,15 @@ from supvisors.core.protocol.inputs import MasterRequest, ReportsChanged
 from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Assignment, DesiredState, slot_key
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.model import SupvisorsState
+from supvisors.domain.process_info import ProcessInfo, Timing
+from supvisors.domain.rules import (
     ApplicationRule,
     ConciliationStrategy,
-    ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
-    SupvisorsState,
-    Timing,
 )
-from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     BY_COMMAND,

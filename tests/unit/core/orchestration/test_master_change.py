@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.protocol.outputs import CompleteRequest
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.core.executing import ExecutingCluster
 
 LOAD = "shop:load"

@@ -6,14 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.domain.model import ProcessRule
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import (
-    BY_AUTORESTART,
-    BY_AUTOSTART,
-    BY_COMMAND,
-    ProcessCause,
-)
+from supvisors.domain.rules import ProcessRule
+from supvisors.domain.runs import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, ProcessCause
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL
 

@@ -10,8 +10,8 @@ from supvisors.core.explain.health import group_problems
 from supvisors.core.protocol.records import Assignment, DesiredState, RunRecord
 from supvisors.core.reconciler.model import Cluster, Slot
 from supvisors.core.reconciler.move_after import failing_s
-from supvisors.domain.model import ProcessRule
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import BY_COMMAND, HealthState, Phase
 from tests.support.core.shop import Shop
 from tests.support.messages import assert_mentions

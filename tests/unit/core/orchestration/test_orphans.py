@@ -8,8 +8,9 @@ import pytest
 
 from supvisors.core.protocol.inputs import AgentLeaving, ProbeReport, SupervisordDied
 from supvisors.core.protocol.outputs import AppendRecord, RunLocal, SendHeartbeat
-from supvisors.domain.model import AddressState, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import AddressState
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.notices import assert_only_warning, warned
 from tests.support.core.stage import LOCAL, of, stage

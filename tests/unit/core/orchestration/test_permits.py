@@ -11,7 +11,7 @@ from supvisors.core.protocol.inputs import CallReceived, CallResultReceived
 from supvisors.core.protocol.messages import Call, CallResult, Vote
 from supvisors.core.protocol.outputs import SendCall, SendCallResult, SendHeartbeat
 from supvisors.core.protocol.records import Assignment, slot_key
-from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 

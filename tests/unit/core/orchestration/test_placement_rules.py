@@ -11,14 +11,14 @@ from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.protocol.inputs import MasterRequest, Started
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.records import ClusterRecord
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     ApplicationRule,
     Distribution,
     ProcessRule,
     RunningFailureStrategy,
     StartingStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.support.core.commands import command_for, preview
 from tests.support.core.managed import ManagedCluster

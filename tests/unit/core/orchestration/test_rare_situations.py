@@ -18,13 +18,12 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import DesiredState
 from supvisors.core.reconciler.model import Reason
-from supvisors.domain.model import (
+from supvisors.domain.model import ApplicationState, ApplicationStatus
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import (
     ApplicationRule,
-    ApplicationState,
-    ApplicationStatus,
     Check,
     CheckKind,
-    ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,

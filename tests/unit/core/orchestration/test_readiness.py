@@ -8,14 +8,14 @@ import pytest
 
 from supvisors.core.protocol.inputs import DirectCommand
 from supvisors.core.reconciler.status import START_TIMEOUT_S
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     Check,
     CheckKind,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
 from tests.support.core.commands import command_for, preview
 from tests.support.core.readiness import REASON, checked, started

@@ -11,13 +11,13 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     ApplicationRule,
     Distribution,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.notices import warned

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.domain.model import ApplicationRule, ProcessRule
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, ranks
 

@@ -8,9 +8,9 @@ import pytest
 
 from supvisors.core.protocol.inputs import SetFence
 from supvisors.core.protocol.outputs import CompleteRequest
-from supvisors.domain.model import ApplicationRule, ProcessRule, StartingFailureStrategy
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.model import RunningFailureStrategy as F
+from supvisors.domain.rules import ApplicationRule, ProcessRule, StartingFailureStrategy
+from supvisors.domain.rules import RunningFailureStrategy as F
 from supvisors.domain.runs import BY_AUTOSTART, BY_COMMAND, BY_SHUTDOWN
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL

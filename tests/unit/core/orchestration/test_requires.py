@@ -8,14 +8,14 @@ import pytest
 
 from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.reconciler.model import State
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     ApplicationRule,
     Check,
     CheckKind,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from tests.support.core.commands import command_for, preview
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules

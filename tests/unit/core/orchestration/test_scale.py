@@ -8,15 +8,10 @@ import pytest
 
 from supvisors.core.explain.health import assess_health
 from supvisors.core.protocol.outputs import Publish
-from supvisors.domain.model import (
-    ApplicationRule,
-    ApplicationStatus,
-    HealthLevel,
-    ProcessInfo,
-    ProcessRule,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ApplicationStatus, HealthLevel
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.steps import restore, succeed

@@ -9,14 +9,14 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     ApplicationRule,
     Distribution,
     ProcessRule,
     RunningFailureStrategy,
     StartingStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.commands import command_for, preview
 from tests.support.core.fixed_rules import FixedRules

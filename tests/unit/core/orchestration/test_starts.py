@@ -8,15 +8,14 @@ import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.protocol.outputs import Publish, SendCall
-from supvisors.domain.model import (
+from supvisors.domain.model import ApplicationState, ApplicationStatus
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import (
     ApplicationRule,
-    ApplicationState,
-    ApplicationStatus,
     ProcessRule,
     StartingFailureStrategy,
     StartingStrategy,
 )
-from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_AUTORESTART, BY_COMMAND
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL

@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.core.cluster.peer_rpc import LOAD_PER_ADDRESS
 from supvisors.core.reconciler.model import PENDING_MAX, PENDING_RESERVE
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.core.managed import ManagedCluster
 
 PEERS = tuple(f"h{number}" for number in range(9))

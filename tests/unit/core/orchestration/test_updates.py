@@ -7,14 +7,10 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.view import IntentState
-from supvisors.domain.model import (
-    ApplicationRule,
-    ApplicationStatus,
-    ProcessInfo,
-    ProcessRule,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ApplicationStatus
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND, BY_RELOAD
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL

@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.core.protocol.inputs import TableMessageReceived
 from supvisors.core.protocol.records import Assignment, slot_key
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import acknowledgements

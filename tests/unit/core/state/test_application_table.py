@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.state.application_table import ApplicationTable, is_missing, share_of
-from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessRule, ProcessState
+from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessState
 from supvisors.domain.model import ProcessStatus as Status
+from supvisors.domain.rules import ProcessRule
 
 OPTIONAL = ProcessRule()
 REQUIRED = ProcessRule(required=True, start_sequence=1)

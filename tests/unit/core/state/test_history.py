@@ -7,8 +7,9 @@ import pytest
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import TRANSITIONS_MAX, remember, why
 from supvisors.core.state.process import Process
-from supvisors.domain.model import ExitFacts, ProcessInfo
+from supvisors.domain.model import ExitFacts
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import BY_COMMAND, ProcessCause
 
 ALPHA = Address("alpha", 0)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Override, Process
-from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import CauseCode
 
 

@@ -11,7 +11,9 @@ from supvisors.core.rulebook import NO_RULES
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import LostHostState, Process, info_after
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessRule, ProcessState, ProcessStatus
+from supvisors.domain.model import ExitFacts, ProcessState, ProcessStatus
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from tests.support.core.fixed_rules import FixedRules
 
 ADDRESSES = AddressTable(("alpha", "beta", "gamma"), "alpha")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from supvisors.core.explain import remedies, texts
+from supvisors.core.explain import host_texts, remedies
 from supvisors.core.explain.processes.evidence import QUIT_REASON, Evidence, about, keeps_failing
 from supvisors.core.explain.progress import is_missing_replica
 from supvisors.core.findings import Finding, ProblemCause, action
@@ -13,8 +13,9 @@ from supvisors.core.reconciler.model import RETRIES, Cluster, Reason, SlotOutcom
 from supvisors.core.state import history
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent
-from supvisors.domain.model import AddressState, ProcessInfo, ProcessState
+from supvisors.domain.model import AddressState, ProcessState
 from supvisors.domain.notice import Notice, format_duration
+from supvisors.domain.process_info import ProcessInfo
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
@@ -143,11 +144,11 @@ def _misplaced(cluster: Cluster, outcome: SlotOutcome) -> Iterator[Finding]:
     slot = outcome.slot
     run = slot.run
     name = slot.namespec
-    if run and (shared := texts.shared_machine(cluster, slot)):
+    if run and (shared := host_texts.shared_machine(cluster, slot)):
         fix = f"run 'supvisors restart {name}' to move it to a free machine"
         yield Finding(Notice("not_apart", f"{name} {shared}", fix, run.address, f"process:{name}"))
 
-    if run and run.is_active and not texts.is_allowed(cluster, slot, run.address):
+    if run and run.is_active and not host_texts.is_allowed(cluster, slot, run.address):
         fix = f"stop {name} --host {run.address}" if slot.replica else f"restart {name}"
         yield Finding(
             Notice(

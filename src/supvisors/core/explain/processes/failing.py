@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from supvisors.core.explain import remedies, stays, texts
+from supvisors.core.explain import hints, remedies, stays
 from supvisors.core.explain.processes.evidence import (
     REPAIRS,
     Evidence,
@@ -18,8 +18,9 @@ from supvisors.core.reconciler.model import RETRIES, Cluster, SlotOutcome
 from supvisors.core.state import crash_loop, history
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import in_order
-from supvisors.domain.model import FAILED_HEALTH, AddressState, CheckKind, HealthState
+from supvisors.domain.model import FAILED_HEALTH, AddressState, HealthState
 from supvisors.domain.notice import Notice
+from supvisors.domain.rules import CheckKind
 
 #: The warning about a restart for `memory_limit` lasts this long.
 MEMORY_WARNING_S: Final = 600
@@ -52,7 +53,7 @@ def crash_loops(evidence: Evidence) -> Iterator[Finding]:
             warning = Notice(
                 "crash_loop",
                 f"{name} is in a crash loop on {several}{crashes.host}: {ended}",
-                texts.see_errors(crashed, crashes.host),
+                hints.see_errors(crashed, crashes.host),
                 crashes.host,
             )
 
@@ -87,7 +88,7 @@ def failed_checks(
 
         state = f"{process.infos[address].state.name} ({health.state.name.lower()})"
         reason = f": {health.reason}" if health.reason else ""
-        fix = texts.see_errors(process.infos[address], address.name)
+        fix = hints.see_errors(process.infos[address], address.name)
         check = (
             process.rule.readiness if health.state is HealthState.LATE else process.rule.liveness
         )

@@ -18,7 +18,9 @@ from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import IN_PROGRESS, SlotOutcome
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.domain.model import HealthState, ProcessInfo, ProcessRule, ProcessState
+from supvisors.domain.model import HealthState, ProcessState
+from supvisors.domain.process_info import ProcessInfo
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import Phase
 
 #: An update may keep the only copy of a service from being ready for this long without an alarm.

@@ -6,12 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from supvisors.core import rejections
 from supvisors.core.explain.predicted_requires import requirements_of
-from supvisors.core.operators.command import (
-    DesiredCommand,
-    Records,
-    StartingCommand,
-    Written,
-)
+from supvisors.core.operators.command import DesiredCommand, Records, StartingCommand, Written
 from supvisors.core.operators.commands.programs import (
     StopPrograms,
     keep_stopped_replicas,
@@ -24,24 +19,10 @@ from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import ProgramWait, StopWait
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.limits import Name
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-    DesiredState,
-    pattern_scope,
-    slot_key,
-)
-from supvisors.core.reconciler.model import (
-    Application,
-    Reason,
-    Slot,
-    SlotOutcome,
-    State,
-)
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, pattern_scope, slot_key
+from supvisors.core.reconciler.model import Application, Reason, Slot, SlotOutcome, State
 from supvisors.core.rejections import RequestRejectedError
-from supvisors.domain.model import (
-    application_of,
-)
+from supvisors.domain.model import application_of
 
 
 class StartApplication(StartingCommand, frozen=True, tag="start_application"):

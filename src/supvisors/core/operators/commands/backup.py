@@ -6,10 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from supvisors.core.operators.command import (
-    AdministrativeCommand,
-    Written,
-)
+from supvisors.core.operators.command import AdministrativeCommand, Written
 from supvisors.core.operators.components import Components
 from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.protocol.messages import Backup

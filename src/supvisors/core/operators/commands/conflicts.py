@@ -19,23 +19,13 @@ from supvisors.core.operators.commands.move import MoveWait
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.limits import Names
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-    DesiredState,
-    slot_key,
-)
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, slot_key
 from supvisors.core.reconciler.apart import Occupancy
-from supvisors.core.reconciler.placement import (
-    Obstacle,
-    obstacle,
-)
+from supvisors.core.reconciler.placement import Obstacle, obstacle
 from supvisors.core.rejections import MasterNotReadyError, RequestRejectedError
 from supvisors.core.view import ClusterView
-from supvisors.domain.model import (
-    ConciliationStrategy,
-    application_of,
-)
+from supvisors.domain.model import application_of
+from supvisors.domain.rules import ConciliationStrategy
 
 
 class Conciliate(DesiredCommand, frozen=True, kw_only=True, tag="conciliate"):

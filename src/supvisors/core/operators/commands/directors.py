@@ -9,19 +9,13 @@ from typing import Final
 
 import msgspec
 
-from supvisors.core.operators.command import (
-    AdministrativeCommand,
-    Submission,
-    Written,
-)
+from supvisors.core.operators.command import AdministrativeCommand, Submission, Written
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.waiting import Reply, Wait
 from supvisors.core.protocol.limits import Name, NameOrEmpty
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.rejections import reject_if
-from supvisors.domain.model import (
-    SupvisorsState,
-)
+from supvisors.domain.model import SupvisorsState
 
 #: Long enough for the restart of an agent and a change of master.
 TIMEOUT_S: Final = 40.0

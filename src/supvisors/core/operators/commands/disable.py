@@ -2,17 +2,10 @@
 
 from __future__ import annotations
 
-from supvisors.core.operators.command import (
-    MasterlessCommand,
-    Records,
-)
+from supvisors.core.operators.command import MasterlessCommand, Records
 from supvisors.core.operators.components import Components
 from supvisors.core.protocol.limits import Names
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-    DesiredState,
-)
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 
 
 class Disable(MasterlessCommand, frozen=True, tag="disable"):

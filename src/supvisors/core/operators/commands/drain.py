@@ -5,32 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from supvisors.core.explain import texts
+from supvisors.core.explain import command_texts
 from supvisors.core.explain.pauses import release_hint
-from supvisors.core.operators.command import (
-    DesiredCommand,
-    MasterlessCommand,
-    Records,
-)
+from supvisors.core.operators.command import DesiredCommand, MasterlessCommand, Records
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import ProgramWait, runs_on
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.limits import Name
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-    DesiredState,
-)
-from supvisors.core.reconciler.model import (
-    Reason,
-    Slot,
-    SlotOutcome,
-    State,
-)
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
+from supvisors.core.reconciler.model import Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
-from supvisors.domain.model import (
-    application_of,
-)
+from supvisors.domain.model import application_of
 
 
 class Drain(DesiredCommand, frozen=True, tag="drain"):
@@ -51,7 +36,7 @@ class Drain(DesiredCommand, frozen=True, tag="drain"):
 
     def why_skipped(self, slot: Slot) -> str:
         is_there = any(run.address in self.names for run in slot.live_runs)
-        return texts.left_running(slot, is_drain=True) if is_there else ""
+        return command_texts.left_running(slot, is_drain=True) if is_there else ""
 
 
 class Undrain(MasterlessCommand, frozen=True, tag="undrain"):
@@ -112,7 +97,7 @@ class _DrainWait(ProgramWait):
         slot = outcome.slot
 
         # It should have moved, but is disabled or a replica.
-        if left := texts.left_running(slot, is_drain=True):
+        if left := command_texts.left_running(slot, is_drain=True):
             return left
 
         # Its host was lost during a pause, so the drain cannot start it elsewhere.
@@ -124,7 +109,7 @@ class _DrainWait(ProgramWait):
         return ""
 
     def problems(self, outcomes: Sequence[SlotOutcome]) -> list[str]:
-        returned = texts.after_failed_drain([each.slot for each in outcomes], self._drained)
+        returned = command_texts.after_failed_drain([each.slot for each in outcomes], self._drained)
         problems = super().problems(outcomes)
         return [returned, *problems] if returned else problems
 

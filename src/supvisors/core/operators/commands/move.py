@@ -5,22 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from supvisors.core.explain import texts
-from supvisors.core.operators.command import (
-    Records,
-    StartingCommand,
-)
+from supvisors.core.explain import host_texts
+from supvisors.core.operators.command import Records, StartingCommand
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import ProgramWait
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.limits import NameOrEmpty, Names
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-    DesiredState,
-    Key,
-    slot_key,
-)
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     MOVABLE_WHILE_DOWN,
@@ -30,9 +21,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.moves import may_recover_by_move
 from supvisors.core.rejections import RequestRejectedError
-from supvisors.domain.model import (
-    application_of,
-)
+from supvisors.domain.model import application_of
 
 
 class Move(StartingCommand, frozen=True, tag="move"):
@@ -125,7 +114,7 @@ class MoveWait(ProgramWait):
 
     def worth_naming(self, outcomes: Sequence[SlotOutcome]) -> set[Key]:
         # The rest of a colocated application has only followed the programs that did not start.
-        failed = [each for each in outcomes if self.host in texts.failed_hosts_of(each)]
+        failed = [each for each in outcomes if self.host in host_texts.failed_hosts_of(each)]
         is_colocated = all(each.slot.home for each in outcomes)
         return super().worth_naming(failed if failed and is_colocated else outcomes)
 

@@ -9,26 +9,14 @@ from typing import Final
 import msgspec
 
 from supvisors.core.explain.pauses import why_not_in_effect
-from supvisors.core.operators.command import (
-    DesiredCommand,
-    Records,
-)
+from supvisors.core.operators.command import DesiredCommand, Records
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import PROBLEMS_MAX
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.limits import Text
 from supvisors.core.protocol.messages import CallResult
-from supvisors.core.protocol.records import (
-    Assignment,
-    Cause,
-    CauseKind,
-    DesiredState,
-)
-from supvisors.core.reconciler.model import (
-    HostState,
-    Reason,
-    Slot,
-)
+from supvisors.core.protocol.records import Assignment, Cause, CauseKind, DesiredState
+from supvisors.core.reconciler.model import HostState, Reason, Slot
 from supvisors.core.reconciler.pauses import is_unconfirmed
 from supvisors.core.rejections import RequestRejectedError
 

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from supvisors.core import rejections
-from supvisors.core.explain import texts
+from supvisors.core.explain import cause_texts, command_texts
 from supvisors.core.explain.dry_run import DryRunOutcome, PlannedCommand
 from supvisors.core.operators.command import (
     MasterlessCommand,
@@ -32,20 +32,12 @@ from supvisors.core.protocol.records import (
     is_pattern_scope,
     pattern_scope,
 )
-from supvisors.core.reconciler.model import (
-    IN_PROGRESS,
-    Reason,
-    Slot,
-    SlotOutcome,
-    State,
-)
+from supvisors.core.reconciler.model import IN_PROGRESS, Reason, Slot, SlotOutcome, State
 from supvisors.core.rejections import RequestRejectedError
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.process import Process
 from supvisors.core.view import ClusterView
-from supvisors.domain.model import (
-    AddressState,
-)
+from supvisors.domain.model import AddressState
 from supvisors.domain.patterns import OWN_GROUPS, PatternError, compile_pattern
 from supvisors.domain.runs import Phase
 
@@ -537,7 +529,7 @@ def why_not_restarted(slot: Slot) -> str:
     """Return why a restart will leave a program running, or ''."""
     if slot.desired.is_surplus or not slot.live_runs:
         return ""
-    return texts.left_running(slot, is_drain=False)
+    return command_texts.left_running(slot, is_drain=False)
 
 
 def _in_scope(
@@ -611,7 +603,7 @@ def _check_not_restarting(core: Components, process: Process) -> None:
         restart = outcome.slot.desired.restart
         if outcome.status.state is State.STOPPING and outcome.status.cause == restart:
             text = (
-                f"{process.namespec} is already being restarted: {texts.describe(restart)}"
+                f"{process.namespec} is already being restarted: {cause_texts.describe(restart)}"
                 ". Hint: follow that restart with 'supvisors status --plans', then try again"
             )
             raise RequestRejectedError("FAILED", text)

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.core.operators.command import (
-    AdministrativeCommand,
-    Written,
-)
+from supvisors.core.operators.command import AdministrativeCommand, Written
 from supvisors.core.operators.components import Components
 
 

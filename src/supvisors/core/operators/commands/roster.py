@@ -6,10 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from supvisors.core.operators.command import (
-    AdministrativeCommand,
-    Written,
-)
+from supvisors.core.operators.command import AdministrativeCommand, Written
 from supvisors.core.operators.components import Components
 from supvisors.core.protocol.limits import Name, Names
 from supvisors.core.protocol.messages import RosterEntry

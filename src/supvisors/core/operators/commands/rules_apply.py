@@ -5,24 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from supvisors.core.operators.command import (
-    Command,
-    Written,
-)
+from supvisors.core.operators.command import Command, Written
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.plausibility import is_plausible_table_record
 from supvisors.core.protocol.limits import Count
 from supvisors.core.protocol.messages import CallResult
-from supvisors.core.protocol.records import (
-    NO_STORED_RULES,
-    RulesRecord,
-)
+from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rejections import MasterNotReadyError
 from supvisors.core.state.address import Address
-from supvisors.domain.model import (
-    AddressState,
-)
+from supvisors.domain.model import AddressState
 
 #: How long the command waits for the running hosts to report the rules that it has stored.
 CONFIRM_RULES_S: Final = 5.0

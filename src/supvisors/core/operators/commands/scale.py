@@ -6,22 +6,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from supvisors.core import rejections
-from supvisors.core.operators.command import (
-    DesiredCommand,
-    Records,
-)
+from supvisors.core.operators.command import DesiredCommand, Records
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import ProgramWait
 from supvisors.core.operators.waiting import Wait
 from supvisors.core.protocol.limits import Count, Name
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-)
-from supvisors.core.reconciler.model import (
-    SlotOutcome,
-    State,
-)
+from supvisors.core.protocol.records import Cause, CauseKind
+from supvisors.core.reconciler.model import SlotOutcome, State
 from supvisors.core.rejections import RequestRejectedError
 
 

@@ -4,16 +4,10 @@ from __future__ import annotations
 
 from typing import ClassVar, Literal
 
-from supvisors.core.operators.command import (
-    AdministrativeCommand,
-    Written,
-)
+from supvisors.core.operators.command import AdministrativeCommand, Written
 from supvisors.core.operators.components import Components
 from supvisors.core.protocol.messages import ClusterStop
-from supvisors.core.protocol.records import (
-    Cause,
-    CauseKind,
-)
+from supvisors.core.protocol.records import Cause, CauseKind
 
 
 class _EndCluster(AdministrativeCommand, frozen=True):

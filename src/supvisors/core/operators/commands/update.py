@@ -7,20 +7,12 @@ from functools import partial
 
 import msgspec
 
-from supvisors.core.operators.command import (
-    AdministrativeCommand,
-    Written,
-)
+from supvisors.core.operators.command import AdministrativeCommand, Written
 from supvisors.core.operators.commands.rules_apply import store_rules
 from supvisors.core.operators.components import Components
 from supvisors.core.plausibility import is_plausible_table_record
 from supvisors.core.protocol.limits import Count, Name
-from supvisors.core.protocol.records import (
-    Deployment,
-    HostStep,
-    ReleaseMark,
-    RulesRecord,
-)
+from supvisors.core.protocol.records import Deployment, HostStep, ReleaseMark, RulesRecord
 from supvisors.core.rejections import RequestRejectedError
 
 

@@ -21,9 +21,10 @@ from supvisors.agent.handlers.context import (
     Computation,
     Deferred,
     Survey,
+    to_master,
 )
 from supvisors.agent.handlers.remote import checked
-from supvisors.agent.handlers.rules_update import check_sections, describe_rules
+from supvisors.agent.handlers.rules_apply import check_sections, describe_rules
 from supvisors.agent.handlers.update_check import Findings, UpdateCheck
 from supvisors.api.results import (
     DeploymentBody,
@@ -37,7 +38,7 @@ from supvisors.api.table import DEPLOYMENT_TIMEOUT_S
 from supvisors.core.deployment.machine import DeploymentRecords
 from supvisors.core.deployment.submission import relation_to
 from supvisors.core.explain.deployments import current, summary, warning_about
-from supvisors.core.operators.commands.update import BeginUpdate, CancelUpdate
+from supvisors.core.operators.commands.update import AcceptOutdated, BeginUpdate, CancelUpdate
 from supvisors.core.protocol.inputs import MasterRequest, RemoteQuery
 from supvisors.core.protocol.limits import NAME_LENGTH_MAX
 from supvisors.core.protocol.records import NAMES_STORED_MAX, DefinitionChange, Deployment, HostStep
@@ -413,3 +414,11 @@ def _were_failing(
         host: tuple(sorted(moving.union(each["failing"]))[:NAMES_STORED_MAX])
         for host, each in bodies.items()
     }
+
+
+def accept_outdated(context: CommandContext, name: str, group: str) -> Deferred[bool]:
+    """Accept a host's outdated definition of one group, or of all groups."""
+    lookup.check_address(context.addresses, name)
+    if group:
+        lookup.application(context.view, group)
+    return to_master(AcceptOutdated((name,), group), wait=False)

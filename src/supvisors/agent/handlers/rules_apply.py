@@ -22,7 +22,8 @@ from supvisors.core.operators.commands.rules_apply import ApplyRules
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
-from supvisors.domain.model import Distribution, ProcessStatus
+from supvisors.domain.model import ProcessStatus
+from supvisors.domain.rules import Distribution
 from supvisors.domain.sections import GroupSections, Section
 from supvisors.rules.summary import describe_moves
 

@@ -1,0 +1,67 @@
+"""`supvisors drain` and `undrain`."""
+
+from __future__ import annotations
+
+from supvisors.cli.command_table import top_level
+from supvisors.cli.remote import server
+from supvisors.cli.remote.invoke import print_result, requested, with_progress
+from supvisors.cli.remote.names import address_argument, json_option, no_wait_option
+from supvisors.cli.remote.planned_move import confirm_move, print_new_hosts
+from supvisors.cli.setup.conf_option import conf_option
+from supvisors.cli.show.progress import waiting_for
+from supvisors.cli.show.question import yes_option
+
+
+@top_level("Manage hosts", 20, several=True)
+@address_argument
+@no_wait_option
+@yes_option
+@json_option
+@conf_option
+def drain(
+    address: str,
+    no_wait: bool = False,
+    yes: bool = False,
+    as_json: bool = False,
+    conf: str | None = None,
+) -> None:
+    """Move programs off a host, for example before maintenance.
+
+    Programs that have rules are stopped on the host and then started on another. A colocated
+    application moves as a whole. Programs without rules are not affected.
+
+    A scheduled job finishes its run first, and its colocated application moves after that.
+
+    A program keeps running on the host if no other host can run it, if it is disabled or paused, or
+    if its rule requires a copy on every host. The command lists these and exits with status 1.
+
+    A program that cannot start on any other host returns. The command then exits with status 1
+    too, and the host must not be switched off.
+
+    It warns if self-fenced applications would stop once the drained hosts are switched off.
+
+    If a program would start on an outdated or unfit host, the command asks for confirmation.
+    Without a terminal it then fails, unless you pass --yes.
+
+    Supvisors places no programs on the host until you run 'supvisors undrain HOST', even after a
+    restart.
+    """
+    agent = server.connect(conf)
+    planned = confirm_move(agent, lambda: agent.plan_drain(address), yes=yes)
+    with_progress(agent, lambda: agent.drain(address, wait=not no_wait), f"drain of {address}")
+    if planned and not (no_wait or as_json):
+        print_new_hosts(agent, planned)
+
+    done = f"{address} is drained, until 'supvisors undrain {address}'"
+    print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)
+
+
+@top_level("Manage hosts", 30, several=True)
+@address_argument
+@json_option
+@conf_option
+def undrain(address: str, as_json: bool = False, conf: str | None = None) -> None:
+    """Allow programs to start on a drained host again."""
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).undrain(address)
+    print_result("undrain", True, f"{address} is no longer drained", as_json)
