@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import NO_EXIT, ExitFacts, ProcessState, namespec
@@ -15,9 +16,6 @@ from supvisors.domain.runs import (
     ProgramKind,
     StartMode,
 )
-
-if TYPE_CHECKING:
-    from supvisors.domain.rules import ProcessRule
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +90,12 @@ class ProcessInfo:
     def namespec(self) -> str:
         return namespec(self.group, self.name)
 
-    def cause(self, rule: ProcessRule) -> ProcessCause:
-        """Return the cause of its state: its own exit, or else its last start or stop."""
+    def cause(self, may_exit: Callable[[ProcessInfo], bool]) -> ProcessCause:
+        """Return the cause of its state: its own exit, or else its last start or stop.
+
+        Args:
+            may_exit: the method of its `ProcessRule`.
+        """
         if self.state not in _ENDED_STATES:
             return self.why
         is_start = self.state is not ProcessState.EXITED
@@ -106,10 +108,7 @@ class ProcessInfo:
             text = ended.spawn_error or ("it was not spawned" if is_start else "it exited")
         if is_start:
             return ProcessCause(CauseCode.CRASH, f"failed to start: {text}")
-        # A worker with `autorestart = true` may exit after a number of jobs, unlike a server.
-        is_recycled = self.again and rule.readiness is None
-        may_exit = is_recycled or not rule.keeps_running or rule.is_one_shot(self.kind)
-        has_completed = self.expected and may_exit
+        has_completed = self.expected and may_exit(self)
         return ProcessCause(CauseCode.COMPLETED if has_completed else CauseCode.CRASH, text)
 
 

@@ -278,6 +278,12 @@ class ProcessRule:
         """Whether it has the `self_fence` `suspend`, which is the default under `failover`."""
         return self.has_failover and self.single and not (self.self_fence or self.is_unfenced)
 
+    def may_exit(self, info: ProcessInfo) -> bool:
+        """Return whether an expected exit of a process counts as a completion."""
+        # A worker with `autorestart = true` may exit after a number of jobs, unlike a server.
+        is_recycled = info.again and self.readiness is None
+        return is_recycled or not self.keeps_running or self.is_one_shot(info.kind)
+
     def for_commands(self, infos: Collection[ProcessInfo], fence_s: int | None) -> ProcessRule:
         """Return the result of `without_suspension` if no host could suspend the program.
 

@@ -26,7 +26,9 @@ def foreign_imports(source: str) -> set[str]:
     return {
         name
         for name in own
-        if not name.startswith(("supvisors.domain.model.", "tests.support.checker."))
+        if not name.startswith(
+            ("supvisors.domain.model.", "supvisors.domain.rules.", "tests.support.checker.")
+        )
     }
 
 

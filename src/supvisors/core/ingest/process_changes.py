@@ -129,7 +129,7 @@ class ProcessChangeHandler:
         """Apply and publish one state change of a process."""
         process, before, info = self._processes.change(address, change)
         self._note_change(address, change, before)
-        cause = info.cause(process.rule)
+        cause = info.cause(process.rule.may_exit)
         if address is self._local and cause.code is CauseCode.CRASH:
             self._note_failure(process, change)
 

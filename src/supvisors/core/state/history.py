@@ -22,7 +22,7 @@ def remember(
 ) -> None:
     """Append a state change on one host, with its reason, to the process's recent history."""
     state_before = before.state if before is not None else None
-    details = info.cause(process.rule).details
+    details = info.cause(process.rule.may_exit).details
     _add(
         process,
         Transition(info.event_ns, address.name, state_before, info.state, why(info), details),

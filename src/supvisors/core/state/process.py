@@ -249,7 +249,7 @@ class Process:
         """Return the cause of the state on a host that has the process."""
         if (lost := self.forced.get(address)) is not None:
             return ProcessCause(lost.cause, lost.why)
-        return self.infos[address].cause(self.rule)
+        return self.infos[address].cause(self.rule.may_exit)
 
     @property
     def _last(self) -> Address:

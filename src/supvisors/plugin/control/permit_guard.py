@@ -21,7 +21,7 @@ import supvisors
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 from supvisors.supervision.permits.guard import Descriptor
-from supvisors.supervision.permits.issuer import FAREWELL_S
+from supvisors.supervision.permits.issuer import LAST_FAREWELL_S
 
 #: A guard that keeps failing is started again at most this often.
 RESPAWN_SPACING_S: Final = 1.0
@@ -157,7 +157,7 @@ class PermitGuard:
         # Before a shutdown, it exits by itself when it has taken leave of the other hosts.
         if not is_last:
             link.shutdown(socket.SHUT_WR)
-        link.settimeout(2 * FAREWELL_S)
+        link.settimeout(LAST_FAREWELL_S + 1)
         while link.recv(_REPORT_BYTES_MAX):
             pass
         os.waitpid(self._pid, 0)

@@ -148,18 +148,17 @@ class _Guard:
         while not self._is_finished():
             self._enforce_permit()
             self._renew_fence_guards()
-            for request in self._holder.requests(now_s()):
-                self._network.ask(request)
+            self._ask()
             if now_s() >= self._next_scan_s:
                 self._scan()
             self._remember()
             self._wait()
 
-        # After a reload, the next guard still relies on a standing permit.
-        if self._wanted.get("is_last"):
-            for request in self._holder.requests(now_s(), is_last=True):
-                self._network.ask(request)
         self._programs.close()
+
+    def _ask(self) -> None:
+        for request in self._holder.requests(now_s()):
+            self._network.ask(request)
 
     def _is_finished(self) -> bool:
         if self._plugin is None:
@@ -257,6 +256,11 @@ class _Guard:
             self._holder.shut_down(stop_s, now_s())
             for farewell in self._issuer.shut_down(now_s()):
                 self._network.reply(farewell)
+
+        # After a reload, the next guard still relies on a standing permit.
+        if self._wanted.get("is_last"):
+            self._holder.finish()
+            self._ask()
 
     def _follow_programs(self) -> None:
         if self._wanted:

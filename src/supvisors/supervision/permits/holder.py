@@ -42,6 +42,7 @@ class PermitHolder:
         self._standing: set[str] = set()
         self._standing_since_s: float | None = None
         self._shutdown_end_s = math.inf
+        self._is_finished = False
 
     @property
     def needs_permit(self) -> bool:
@@ -70,6 +71,11 @@ class PermitHolder:
             self._shutdown_end_s = now_s + stop_s
             self._next_request_s = now_s
 
+    def finish(self) -> None:
+        """Give up a standing permit, because supervisord has stopped all its programs."""
+        self._is_finished = True
+        self.ask_soon()
+
     def silent(self, now_s: float) -> list[str]:
         """Return the directors whose guards have missed several requests."""
         oldest_s = now_s - self._config.permit_s / 2
@@ -84,13 +90,14 @@ class PermitHolder:
     def ask_soon(self) -> None:
         self._next_request_s = 0.0
 
-    def requests(self, now_s: float, *, is_last: bool = False) -> list[Request]:
-        """Return the requests that are due. After the last ones, no director waits for us."""
-        if now_s < self._next_request_s and not is_last:
+    def requests(self, now_s: float) -> list[Request]:
+        """Return the requests that are due."""
+        if now_s < self._next_request_s:
             return []
         self._next_request_s = now_s + self._config.permit_s / REQUESTS_PER_PERMIT
         self._evaluate(now_s)
 
+        is_last = self._is_finished
         is_wanted = self._standing_since_s is not None and not is_last
         standing_s = max(0.0, self._shutdown_end_s - now_s) if is_wanted else 0.0
         config = self._config

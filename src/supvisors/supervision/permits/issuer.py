@@ -12,6 +12,9 @@ from supvisors.supervision.permits.messages import Answer, Farewell, Request
 
 #: For how long a director that shuts down waits for the hosts that may need a standing permit.
 FAREWELL_S: Final = 1.0
+#: The same for a host that shuts down too, as under a UPS. It usually gives its permit up within
+#: this time, so that the directors need not wait for the end of that permit after their next boot.
+LAST_FAREWELL_S: Final = 5.0
 
 
 class StandingPermit(NamedTuple):
@@ -120,9 +123,18 @@ class PermitIssuer:
     @property
     def may_exit_s(self) -> float:
         """From when the guard may exit without leaving a host in need of a standing permit."""
-        if self._leaving_s is None or not self._undecided:
+        if self._leaving_s is None:
             return -math.inf
-        return self._leaving_s + FAREWELL_S
+
+        is_limited = (self._standing[host].duration_s < math.inf for host in self._granted)
+        if any(is_limited):
+            return self._leaving_s + LAST_FAREWELL_S
+        return self._leaving_s + FAREWELL_S if self._undecided else -math.inf
+
+    @property
+    def _granted(self) -> set[str]:
+        """The hosts that have a standing permit, and have been in contact with this guard."""
+        return self._standing.keys() & self._acknowledged.keys()
 
     def _grant_standing(self, host: str, duration_s: float) -> bool:
         holder = _holder_of(self._config.secrets[host])

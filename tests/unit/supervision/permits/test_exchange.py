@@ -209,3 +209,14 @@ def test_no_stopped_program_is_renewed_under_a_master_that_may_not_revoke() -> N
         host = holder(replace(ALPHA, renews_stops=renews_stops))
         host.receive(ack("beta", 100.0), 100.1)
         assert host.renewal_s(100.2, has_agent=False) == expected_s
+
+
+def test_a_director_waits_longer_for_a_host_that_shuts_down_too() -> None:
+    disk: dict[str, StandingPermit] = {}
+    director = issuer(disk)
+    director.shut_down(1.0)
+    director.answer(request(1.1, 80.0), 1.1)
+    assert director.may_exit_s == 6.0
+
+    director.answer(request(2.0), 2.0)
+    assert (director.may_exit_s, disk) == (-math.inf, {})
