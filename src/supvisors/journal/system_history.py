@@ -117,7 +117,8 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     ),
     "lease_released": _Template("master", "", "this host released the master lease", "{why}"),
     # `by` is the host that reported the state, not the host on which the process runs.
-    "intent_received": _Template("operator", "{name}", "{wanted}", "{why}, reported by {by}"),
+    # `why` must equal the reason of the command's plan and events, which incidents are grouped by.
+    "intent_received": _Template("operator", "{name}", "{wanted}, reported by {by}", "{why}"),
     "command_overridden": _Template(
         "operator", "{name}", "'{command}' has no effect", "overridden by the later '{by}'"
     ),

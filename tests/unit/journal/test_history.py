@@ -45,15 +45,15 @@ def entries(history: SystemHistory) -> list[tuple[str, str, str]]:
                 why="an operator",
                 by="a",
             ),
-            ("shop:db", "stopped", "an operator, reported by a"),
+            ("shop:db", "stopped, reported by a", "an operator"),
         ),
         (
             note("intent_received", name="shop:db", wanted="auto", why="an operator", by="a"),
-            ("shop:db", "is controlled by its rules again", "an operator, reported by a"),
+            ("shop:db", "is controlled by its rules again, reported by a", "an operator"),
         ),
         (
             note("intent_received", name="beta", wanted="auto", why="an operator", by="a"),
-            ("beta", "is no longer drained", "an operator, reported by a"),
+            ("beta", "is no longer drained, reported by a", "an operator"),
         ),
         (
             note("plan_failed", who="shop", verb="start", why="", text="no host"),
@@ -182,7 +182,8 @@ def test_a_plan_that_keeps_recurring_is_listed_only_a_few_times(
     history.add(note("plan_began", who="mail", verb="stop", why=""))
     history.add(note("intent_received", name="shop", wanted="stopped", why="", by="a"))
     history.add(restart)
-    assert [what for _, what, _ in entries(history)[-3:]] == ["stop began", "stopped", "stop began"]
+    latest = [what for _, what, _ in entries(history)[-3:]]
+    assert latest == ["stop began", "stopped, reported by a", "stop began"]
 
     for _ in range(2 * REPEATS_MAX):
         history.add(restart)

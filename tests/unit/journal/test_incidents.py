@@ -39,7 +39,7 @@ def outage(began_s: int, ended_s: float) -> Entry:
 
 
 def intent(at_s: float, name: str, state: str) -> Entry:
-    why = f"an operator {state} {name}, reported by alpha"
+    why = f"an operator {state} {name}"
     return entry(at_s, "operator", name, code="intent_received", state=state, why=why)
 
 
@@ -236,8 +236,19 @@ def test_a_reverted_update_is_one_incident_with_its_reason_apart() -> None:
         entry(11, "address", "beta", code="group_changed"),
         event(18, "RUNNING", "beta", "revert"),
         outage(11, 18),
-        entry(19, "update", "", code="update_failed", what=result),
+        entry(19, "update", "", code="update_failed", what=result, why="it crashed"),
     ) == ["Update 1 failed on beta and was reverted; shop was down for about 7 s (it crashed)"]
+
+
+def test_parentheses_in_an_updates_title_are_not_taken_for_its_reason() -> None:
+    result = "Update 1 of shop (eu) failed (exit code 1 (twice)) and was reverted"
+    failed = entry(19, "update", "", code="update_failed", what=result, why="exit code 1 (twice)")
+    assert story(failed) == ["Update 1 of shop (eu) failed and was reverted (exit code 1 (twice))"]
+
+
+def test_an_operators_name_cannot_truncate_the_title_of_a_command() -> None:
+    why = "an operator (eve, reported by bob) stopped shop"
+    assert story(replace(intent(10, "shop", "stopped"), why=why)) == [why]
 
 
 def test_the_start_of_an_application_during_its_update_belongs_to_the_update() -> None:

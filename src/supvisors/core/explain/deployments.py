@@ -146,6 +146,7 @@ def log_milestones(outbox: Outbox, progress: DeploymentRecords) -> None:
         why = deployment.reason
     elif deployment.reason:
         code = "update_failed"
+        why = deployment.reason
     elif deployment.still_failing:
         why = f"still failing: {_names(deployment.still_failing)}"
 

@@ -82,11 +82,6 @@ def _in_progress(incidents: Sequence[Incident], entry: Entry) -> Incident | None
     return incident if entry.date_ms <= incident.ended_ms + grace_ms else None
 
 
-def command_text(entry: Entry) -> str:
-    """Return the reason of an intent or a plan, such as "an operator stopped shop"."""
-    return entry.why.partition(", reported by ")[0]
-
-
 class Grouping:
     """Groups entries, which are given oldest first.
 
@@ -211,7 +206,7 @@ class Grouping:
     def _command(self, entry: Entry) -> Incident | None:
         """Return the incident of an operator's intent or plan. One command may have several."""
         commands = self._by_subject[Kind.COMMAND, entry.application]
-        title = command_text(entry)
+        title = entry.why
 
         # A plan has ended or failed.
         if entry.code not in ("intent_received", "plan_began"):
@@ -259,6 +254,7 @@ class Grouping:
             return None
 
         # A script gives several commands within a second, so the time alone is not enough.
+        # An event has no request ID, so its reason serves as an opaque key.
         commands = self._commands[entry.application, entry.why]
         if command := _in_progress(commands, entry):
             return command

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from supvisors.domain.model import application_of
-from supvisors.journal.incidents.grouping import command_text
 from supvisors.journal.incidents.model import EARLY_MS, Entry, Incident, Summary
 from supvisors.journal.incidents.model import IncidentKind as Kind
 
@@ -35,7 +33,7 @@ def summarize(incident: Incident, *, is_complete: bool) -> Summary:
             clauses = [title, *_downtime_clauses(incident)]
         case Kind.COMMAND | Kind.DRAIN:
             who = ""
-            clauses = [command_text(opening), *_effect_clauses(incident)]
+            clauses = [opening.why, *_effect_clauses(incident)]
             why = _plan_failure(incident)
         case Kind.RETURN:
             clauses = [incident.title]
@@ -227,11 +225,8 @@ def _plan_failure(incident: Incident) -> str:
 def _update_result(incident: Incident) -> tuple[str, str]:
     """Return an update's title, and the reason for its result followed by who has requested it."""
     milestones = [entry for entry in incident.entries if entry.kind == "update"]
-    title = incident.title
     reasons = [entry.why for entry in reversed(milestones)]
 
-    # A failed update has its reason in parentheses.
-    if found := re.fullmatch(r"([^(]*) \((.*)\)(.*)", title):
-        title = found[1] + found[3]
-        reasons.insert(0, found[2])
+    # The title of a failed update repeats its reason, which would then be shown twice.
+    title = incident.title.replace(f" ({reasons[0]})", "")
     return title, "; ".join(filter(None, dict.fromkeys(reasons)))
