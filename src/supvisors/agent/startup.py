@@ -29,10 +29,10 @@ from supvisors.config import (
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import DirectorsChanged, PersistRoster
 from supvisors.core.protocol.records import DirectorRecord
-from supvisors.daemon.atomic_file import make_directory
 from supvisors.daemon.file_limit import raise_limit, too_many_addresses
 from supvisors.daemon.host_facts import host_facts
 from supvisors.daemon.log import Log
+from supvisors.daemon.private_files import make_directory
 from supvisors.domain.model import Topology
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY

@@ -20,10 +20,10 @@ from typing import Final
 
 import msgspec
 
-from supvisors.daemon.atomic_file import make_directory
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.position_file import PositionFile
+from supvisors.daemon.private_files import make_directory
 from supvisors.domain.notice import Notice
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside

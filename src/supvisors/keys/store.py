@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.private_files import make_directory
 from supvisors.files.reading import opened
 from supvisors.files.writing import sync_directory, write_file
 from supvisors.keys.pairs import (

@@ -22,7 +22,7 @@ from supvisors.core.protocol.messages import (
     RosterEntry,
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
-from supvisors.daemon.atomic_file import make_directory, set_aside
+from supvisors.daemon.private_files import make_directory, set_aside
 from supvisors.domain.model import AlarmStatus
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions

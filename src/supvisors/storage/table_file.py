@@ -22,8 +22,8 @@ from typing import Final
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.messages import Batch, SavedTable
 from supvisors.core.protocol.records import Key, TableRecord, apply_records
-from supvisors.daemon.atomic_file import DAMAGED_SUFFIX, make_directory, set_aside
 from supvisors.daemon.log import Log
+from supvisors.daemon.private_files import DAMAGED_SUFFIX, make_directory, set_aside
 from supvisors.domain.notice import Notice
 from supvisors.files.reading import read_whole
 from supvisors.files.writing import write_file

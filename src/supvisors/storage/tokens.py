@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.private_files import make_directory
 from supvisors.files.reading import read_whole
 from supvisors.files.writing import sync_directory, write_file
 

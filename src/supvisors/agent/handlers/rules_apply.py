@@ -23,6 +23,7 @@ from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
 from supvisors.domain.model import ProcessStatus
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.rules import Distribution
 from supvisors.domain.sections import GroupSections, Section
 from supvisors.rules.summary import describe_moves
@@ -262,5 +263,4 @@ def _process_names(statuses: Iterable[ProcessStatus]) -> str:
 
 
 def _names(names: list[str]) -> str:
-    more = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
-    return ", ".join(names[:NAMES_MAX]) + more
+    return first_names(names, NAMES_MAX)

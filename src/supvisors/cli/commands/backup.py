@@ -17,7 +17,7 @@ from supvisors.cli.remote.names import json_option
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.question import ask_user, dry_run_option, yes_option
 from supvisors.client.errors import CommandError
-from supvisors.daemon.atomic_file import write_file
+from supvisors.files.writing import write_file
 from supvisors.text.plain_text import in_xml, printable
 
 #: A longer file is not a backup, and would not fit through supervisord.

@@ -78,7 +78,7 @@ def _show(
     responses: HostResponses[_T], as_json: bool, show: Callable[[dict[str, _T]], None]
 ) -> int:
     if as_json:
-        _print_json(responses.as_json())
+        print_json(responses.as_json())
     else:
         with suppress_broken_pipe():
             show(responses.results)
@@ -86,7 +86,8 @@ def _show(
     return FAILURE if responses.problems else SUCCESS
 
 
-def _print_json(body: dict[str, object]) -> None:
+def print_json(body: dict[str, object]) -> None:
+    """Print the result of `--json` as one line."""
     with suppress_broken_pipe():
         print(json.dumps(body))
 

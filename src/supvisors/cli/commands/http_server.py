@@ -25,7 +25,7 @@ from supvisors.cli.remote.names import json_option
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.config.addresslist import is_loopback
-from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.private_files import make_directory
 from supvisors.files.writing import write_file
 from supvisors.text.plain_text import json_text
 

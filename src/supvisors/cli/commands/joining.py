@@ -47,8 +47,8 @@ from supvisors.client.supervisord import AgentClient
 from supvisors.config import AddressEntry, ConfigError, locate_in_files
 from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
-from supvisors.daemon.atomic_file import make_directory
 from supvisors.daemon.host_facts import host_facts
+from supvisors.daemon.private_files import make_directory
 from supvisors.domain.model import application_of
 from supvisors.domain.notice import WITNESS_NOTE
 from supvisors.plugin.config.config_hook import FACTORY

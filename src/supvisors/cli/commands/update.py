@@ -5,7 +5,6 @@ Nothing is changed unless all hosts have responded to the preview.
 
 from __future__ import annotations
 
-import json
 import shlex
 import sys
 from collections import Counter
@@ -17,7 +16,7 @@ import click
 
 from supvisors.api.results import DeploymentBody, PreviewBody, RereadBody
 from supvisors.api.table import DEPLOYMENT_TIMEOUT_S, HEALTHY_TIME_S
-from supvisors.cli.commands.fleet import only_argument, without_option
+from supvisors.cli.commands.fleet import only_argument, print_json, without_option
 from supvisors.cli.commands.programs import healthy_time_option
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
@@ -187,7 +186,7 @@ def _follow(
         raise CommandError(f"update {number} goes on without this command", ATTACH_HINT) from None
     finally:
         if json_keys is not None:
-            _print_json({**json_keys, **outcome(follower.record, follower.output)})
+            print_json({**json_keys, **outcome(follower.record, follower.output)})
 
 
 def _confirm(preview: PreviewBody, *, is_confirmed: bool, as_json: bool) -> None:
@@ -228,11 +227,6 @@ def _print_line(line: str) -> None:
         print(printable(line), flush=True)
 
 
-def _print_json(body: dict[str, object]) -> None:
-    with suppress_broken_pipe():
-        print(json.dumps(body))
-
-
 def _as_json(preview: PreviewBody) -> dict[str, object]:
     """Return the preview for a CI log. The rule options and the digests could reveal secrets."""
     hosts = {
@@ -245,7 +239,7 @@ def _as_json(preview: PreviewBody) -> dict[str, object]:
 
 def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -> None:
     if as_json:
-        _print_json(_as_json(preview))
+        print_json(_as_json(preview))
         return
 
     running = preview["running"]

@@ -14,7 +14,7 @@ from supvisors.cli.setup.section import settings_of
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import ConfigError, Settings
-from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.private_files import make_directory
 from supvisors.files.writing import write_file
 from supvisors.keys import KeysError, KeyStore
 

@@ -7,8 +7,8 @@ import tempfile
 from typing import Final
 
 from supvisors.client.errors import CommandError
-from supvisors.daemon.atomic_file import write_file
 from supvisors.files.reading import read_whole
+from supvisors.files.writing import write_file
 from supvisors.wire.sync.watermarks import Cursor, CursorError
 
 #: A cursor needs less than 400 bytes for each host.

@@ -10,6 +10,7 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.outputs import LogValue
 from supvisors.core.protocol.records import Deployment
 from supvisors.domain.deployments import DeploymentState, StepState
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import Notice
 
 #: The status shows the result of the latest deployment for this long, even without a warning.
@@ -159,5 +160,4 @@ def _history_facts(text: str, why: str, at_s: int) -> tuple[tuple[str, LogValue]
 
 
 def _names(names: Sequence[str]) -> str:
-    more = len(names) - _NAMES_MAX
-    return ", ".join(names[:_NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
+    return first_names(names, _NAMES_MAX)

@@ -10,6 +10,7 @@ from supvisors.core.protocol.records import Cause, CauseKind
 from supvisors.core.reconciler.model import Cluster, HostState, Slot, SlotOutcome
 from supvisors.core.reconciler.placement import Obstacle, obstacle
 from supvisors.domain.model import NO_INDEX
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.runs import Phase
 
 #: A text names at most this many hosts.
@@ -116,8 +117,7 @@ def _why_not_home(slot: Slot, host: str, loading: int) -> str:
         home = ", ".join(slot.home)
         return f"would split its application, which is on {home} and moves only as a whole"
     if names := slot.lacking.get(host):
-        more = f" and {len(names) - HOSTS_MAX} more" if len(names) > HOSTS_MAX else ""
-        why = f"it lacks or may not run {', '.join(names[:HOSTS_MAX])}{more}"
+        why = f"it lacks or may not run {first_names(names, HOSTS_MAX)}"
     else:
         why = f"it lacks room for all programs ({loading} % of its capacity is reserved)"
     return f"cannot take its whole colocated application: {why}"

@@ -17,6 +17,7 @@ from supvisors.core.reconciler.model import Application, Cluster, HostState, Slo
 from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
 from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
 from supvisors.domain.model import application_of
+from supvisors.domain.name_lists import abridged, in_words
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Defect
 
@@ -400,8 +401,4 @@ def _outdated_warning(marks: Sequence[ReleaseMark]) -> Notice:
 
 def _list_hosts(hosts: Sequence[str]) -> str:
     """Return a phrase such as "alpha, beta and gamma", which is short for any number of hosts."""
-    names = list(hosts[:HOSTS_NAMED_MAX])
-    if len(hosts) > len(names):
-        names.append(f"{len(hosts) - len(names)} more")
-    *first, last = names
-    return f"{', '.join(first)} and {last}" if first else last
+    return in_words(abridged(hosts, HOSTS_NAMED_MAX))

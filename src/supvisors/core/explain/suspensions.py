@@ -16,6 +16,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.view import Suspension
 from supvisors.domain.model import AddressState, HealthLevel, ProcessState
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import PROGRAMS_SUSPENDED, Notice, format_duration
 from supvisors.domain.runs import Run
 
@@ -69,7 +70,7 @@ class Suspensions:
 
     def _note(self, address: Address, event: str, times_ns: Mapping[str, int]) -> None:
         since_ns = min(times_ns.values())
-        facts = [("address", address.name), ("processes", _names(sorted(times_ns)))]
+        facts = [("address", address.name), ("processes", first_names(sorted(times_ns), NAMES_MAX))]
         if event == "suspended":
             self._outbox.note(
                 "programs suspended",
@@ -128,7 +129,7 @@ class Suspensions:
     def _about_host(
         self, host: str, suspensions: Sequence[Suspension], *, has_master: bool
     ) -> Finding:
-        names = _names([each.namespec for each in suspensions])
+        names = first_names([each.namespec for each in suspensions], NAMES_MAX)
         duration = format_duration(self._age_s(min(each.since_ms for each in suspensions)))
         text = f"{host} suspended {names} {duration} ago, because {_why(host)}"
 
@@ -183,8 +184,3 @@ class Suspensions:
 
 def _why(host: str) -> str:
     return f"too few directors acknowledge {host}"
-
-
-def _names(names: Sequence[str]) -> str:
-    more = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
-    return ", ".join(names[:NAMES_MAX]) + more

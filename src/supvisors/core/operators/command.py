@@ -38,6 +38,7 @@ from supvisors.core.replication.table import TABLE_INCOMPLETE
 from supvisors.core.state.address import Address
 from supvisors.core.view import ClusterView
 from supvisors.domain.model import SupvisorsState
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.rules import StartingStrategy
 
 Records = Iterator[DesiredState]
@@ -194,14 +195,13 @@ class DesiredCommand(Command, frozen=True):
 
     def cause(self, timestamp: int) -> Cause:
         """Return the record that attributes starts and stops to this command."""
-        names = self.names
-        listed = [*names[:3], f"and {len(names) - 3} more"] if len(names) > 4 else names
+        shown = 3 if len(self.names) > 4 else 4  # "1 more" is no shorter than the last name
         return Cause(
             timestamp,
             self.kind,
             self.by,
             self.operator,
-            subject=", ".join(listed),
+            subject=first_names(self.names, shown),
             console=self.console,
             is_from_supervisorctl=self.is_from_supervisorctl,
         )

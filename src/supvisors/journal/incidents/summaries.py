@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from supvisors.domain.model import application_of
+from supvisors.domain.name_lists import first_names
 from supvisors.journal.incidents.model import EARLY_MS, Entry, Incident, Summary
 from supvisors.journal.incidents.model import IncidentKind as Kind
 
@@ -57,9 +58,7 @@ def summarize(incident: Incident, *, is_complete: bool) -> Summary:
 
 def list_text(names: Iterable[str]) -> str:
     """Join the first few distinct names, and count the others."""
-    distinct = sorted(set(names))
-    more = len(distinct) - NAMES_MAX
-    return ", ".join(distinct[:NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
+    return first_names(sorted(set(names)), NAMES_MAX)
 
 
 def duration_text(duration_ms: int) -> str:

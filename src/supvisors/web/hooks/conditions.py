@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import WarningBody
 from supvisors.domain.model import AlarmStatus
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import (
     APPLICATION_PAUSED,
     HTTP_NOT_ANSWERING,
@@ -215,10 +216,8 @@ def _affected_text(host: str, summary: ClusterSummary) -> str:
 
     text = ""
     for label, listed in (("Down", down), ("Degraded", degraded)):
-        more = len(listed) - AFFECTED_MAX
         if listed:
-            text += f". {label} as a result: {', '.join(listed[:AFFECTED_MAX])}"
-            text += f" and {more} more" if more > 0 else ""
+            text += f". {label} as a result: {first_names(listed, AFFECTED_MAX)}"
     return text
 
 

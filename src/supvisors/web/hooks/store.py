@@ -16,8 +16,8 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.daemon.atomic_file import make_directory, set_aside
 from supvisors.daemon.log import Log
+from supvisors.daemon.private_files import make_directory, set_aside
 from supvisors.domain.notice import Notice, unwritable
 from supvisors.files.reading import read_whole
 from supvisors.files.writing import write_file

@@ -14,6 +14,7 @@ from supvisors.core.state import history
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent
 from supvisors.domain.model import AddressState, ProcessState
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import Notice, format_duration
 from supvisors.domain.process_info import ProcessInfo
 
@@ -207,9 +208,7 @@ def unstopped(
 
 
 def _still_running(why: str, copies: Sequence[str]) -> Notice:
-    names = ", ".join(copies[:NAMES_MAX])
-    if len(copies) > NAMES_MAX:
-        names += f" and {len(copies) - NAMES_MAX} more"
+    names = first_names(copies, NAMES_MAX)
     return Notice(
         "still_running",
         f"still running although recorded as stopped ({why}): {names}",

@@ -6,7 +6,6 @@ import contextlib
 import os
 
 from supvisors.files.writing import sync_directory
-from supvisors.files.writing import write_file as write_file
 from supvisors.supervision.state_dir import SYSTEM_DIRECTORY
 
 PRIVATE_DIRECTORY = 0o700
