@@ -37,12 +37,7 @@ from supvisors.core.protocol.inputs import (
     StreamRecord,
     SupervisordLeaving,
 )
-from supvisors.core.protocol.limits import (
-    PUBLISHED_MAX,
-    Count,
-    Name,
-    PublishedCount,
-)
+from supvisors.core.protocol.limits import PUBLISHED_MAX, Count, Name, PublishedCount
 from supvisors.core.protocol.messages import (
     Call,
     CallResult,

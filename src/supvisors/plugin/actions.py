@@ -19,13 +19,7 @@ from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.deployments import StepCommand
-from supvisors.domain.runs import (
-    BY_NOTHING,
-    COMMAND_TIMEOUT_S,
-    CauseCode,
-    CheckOutcome,
-    RunCommand,
-)
+from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, CauseCode, CheckOutcome, RunCommand
 from supvisors.plugin.config.config_hook import (
     allows_root,
     check_command,

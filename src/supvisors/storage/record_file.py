@@ -14,13 +14,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from supvisors.core.protocol.messages import (
-    Absence,
-    Fence,
-    HostLost,
-    LastKnown,
-    RosterEntry,
-)
+from supvisors.core.protocol.messages import Absence, Fence, HostLost, LastKnown, RosterEntry
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.daemon.private_files import make_directory, set_aside
 from supvisors.domain.model import AlarmStatus

@@ -29,13 +29,7 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown, suspended_text
-from supvisors.cli.show.tables import (
-    MS_PER_S,
-    date_text,
-    open_console,
-    print_table,
-    state_text,
-)
+from supvisors.cli.show.tables import MS_PER_S, date_text, open_console, print_table, state_text
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.notice import with_details
 from supvisors.text.plain_text import printable

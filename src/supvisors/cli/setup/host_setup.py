@@ -27,10 +27,7 @@ from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import Web
 from supvisors.cli.setup.file_change import FileChange, content_of
 from supvisors.cli.setup.interpreter import check_interpreter
-from supvisors.cli.setup.interpreter_search import (
-    UnknownInterpreterError,
-    uses_file,
-)
+from supvisors.cli.setup.interpreter_search import UnknownInterpreterError, uses_file
 from supvisors.cli.setup.key_target import KeyTarget
 from supvisors.cli.setup.marked_block import EXAMPLE, MarkedBlock
 from supvisors.cli.setup.owner import Owner, owner_of

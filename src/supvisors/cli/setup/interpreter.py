@@ -21,10 +21,7 @@ from typing import Final
 from supervisor.options import VERSION
 
 from supvisors import __version__
-from supvisors.cli.setup.interpreter_search import (
-    Interpreter,
-    UnknownInterpreterError,
-)
+from supvisors.cli.setup.interpreter_search import Interpreter, UnknownInterpreterError
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.files.installation import classic_conflict, source_arguments

@@ -19,11 +19,7 @@ from typing import Any
 
 import supervisor.options
 from supervisor.datatypes import name_to_uid
-from supervisor.options import (
-    ServerOptions,
-    UnhosedConfigParser,
-    normalize_path,
-)
+from supervisor.options import ServerOptions, UnhosedConfigParser, normalize_path
 
 from supvisors.cli.setup.daemon import find_daemon, paths_of
 from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter

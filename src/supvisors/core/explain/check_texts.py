@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.core.reconciler.model import (
-    Slot,
-)
+from supvisors.core.reconciler.model import Slot
 from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import Run, describe_check
 

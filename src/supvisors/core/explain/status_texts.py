@@ -6,13 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.reconciler.model import (
-    PENDING_MAX,
-    PENDING_PER_HOST_MAX,
-    Reason,
-    State,
-    Status,
-)
+from supvisors.core.reconciler.model import PENDING_MAX, PENDING_PER_HOST_MAX, Reason, State, Status
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 
 START: Final = "run 'supvisors start {name}' to start it"

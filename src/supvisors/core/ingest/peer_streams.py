@@ -29,11 +29,7 @@ from supvisors.core.protocol.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.core.protocol.messages import (
-    HostLost,
-    HostRecovered,
-    HostSets,
-)
+from supvisors.core.protocol.messages import HostLost, HostRecovered, HostSets
 from supvisors.core.protocol.outputs import FetchStream
 from supvisors.core.protocol.records import DesiredState
 from supvisors.core.shared import Shared

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from supvisors.domain.runs import (
-    Instruction,
-    Phase,
-    Run,
-)
+from supvisors.domain.runs import Instruction, Phase, Run
 from supvisors.supervision.runs.conditions import Rejection, StartConditions
 from supvisors.supervision.runs.programs import Program, ProgramTable
 

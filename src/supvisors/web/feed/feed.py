@@ -37,13 +37,7 @@ from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import StreamFilter, now_ms
 from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
-from supvisors.wire.sync.outputs import (
-    Joined,
-    Missed,
-    Notification,
-    ProcessRecord,
-    Status,
-)
+from supvisors.wire.sync.outputs import Joined, Missed, Notification, ProcessRecord, Status
 from supvisors.wire.sync.synchroniser import Synchroniser
 
 #: The agent sends a heartbeat every second. After this much silence, it is considered down.
