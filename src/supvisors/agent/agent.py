@@ -82,6 +82,7 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import DirectorRecord
 from supvisors.core.view import ProcessExplanation
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.file_limit import near_limits
 from supvisors.daemon.log import Log
 from supvisors.daemon.receive_guard import ReceiveGuard
@@ -514,7 +515,7 @@ class Agent:
 
     def _tick(self) -> None:
         settings = self._config.settings
-        wall_ms = time.time_ns() // 1_000_000
+        wall_ms = wall_clock_ms()
         self._peers.poll()
         self._router.poll()
         self._permits.poll()
@@ -535,7 +536,7 @@ class Agent:
         warnings = self._host_warnings()
         stall = self._watch.poll()
         # The core sets its wall clock from this, so the time spent above must not make it lag.
-        wall_ms = time.time_ns() // 1_000_000
+        wall_ms = wall_clock_ms()
         silent = self._permits.status.silent
         self.handle(LocalTick(self._name(), wall_ms, wall_ms, warnings, machine, *stall, silent))
         self._loop.call_later(settings.tick_period_s, self._tick)
@@ -700,7 +701,7 @@ class Agent:
         """
         summary = self._router.summary()
         health = summary.application_health if summary.master and summary.quorum else {}
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = wall_clock_ms()
         self._events.availability.observe(now_ms, health)
         self._events.history.add_outages(now_ms, health)
         port = self._config.settings.event_port if self._events.has_local_port else None

@@ -92,6 +92,7 @@ _HEARTBEAT_MARK = b'"kind":"tick"'
 _HEAD_BYTES = 100
 #: The limit of pending requests. Above it, the oldest request is abandoned.
 REQUESTS_MAX = 256
+_FOREIGN_EVENT = "the message claims to report on one host, but contains an event of another host"
 
 
 def _ignore_drop(_peer: str, _reason: str, _total: int) -> None:
@@ -347,11 +348,7 @@ class BusSession:
             case RecordEnvelope(boot, seq, record):
                 if _may_report(peer, record):
                     return inbox.record(boot, seq, record)
-                self.drop(
-                    peer,
-                    "the message claims to report on one host, but contains an event of another "
-                    "host",
-                )
+                self.drop(peer, _FOREIGN_EVENT)
             case _:
                 self.drop(peer, "unexpected message type")
         return []
@@ -410,11 +407,7 @@ class BusSession:
             case RecordsReply(number, address, boot, after, records):
                 if all(_may_report(address, record) for record in records):
                     return inbox.handle_records(number, peer, boot, after, records)
-                self.drop(
-                    peer,
-                    "the message claims to report on one host, but contains an event of another "
-                    "host",
-                )
+                self.drop(peer, _FOREIGN_EVENT)
         return []
 
     def _handle_relay_reply(self, peer: str, reply: RelayReply) -> None:

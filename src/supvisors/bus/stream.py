@@ -206,17 +206,19 @@ class StreamInbox:
         self._heartbeat_number = -1
         self._is_first_hand = False
 
+    def _dropped_for_boot(self, boot: str) -> None:
+        if boot in self._replaced_boots:
+            self._dropped("sent before the agent restarted")
+        else:
+            self._dropped("from an unknown agent process")
+
     def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusInput]:
         """Accept record number `seq` from the peer, and return the records that are now in order.
 
         The result is a list of inputs for the core, which may also report a gap.
         """
         if boot != self.boot:
-            self._dropped(
-                "sent before the agent restarted"
-                if boot in self._replaced_boots
-                else "from an unknown agent process"
-            )
+            self._dropped_for_boot(boot)
             return []
         if seq in self._early or (self._has_snapshot and seq <= self._delivered.seq):
             self._dropped("duplicate")
@@ -262,11 +264,7 @@ class StreamInbox:
             return []
         if boot != self.boot:
             if peer == self.address or boot in self._replaced_boots:
-                self._dropped(
-                    "sent before the agent restarted"
-                    if boot in self._replaced_boots
-                    else "from an unknown agent process"
-                )
+                self._dropped_for_boot(boot)
                 return []
             self._follow(boot)
         self._awaits_snapshot = False

@@ -14,13 +14,13 @@ import contextlib
 import os
 import secrets
 import sqlite3
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple, TypeVar
 
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.journal.records import (
     AVAILABILITY_WINDOW_MS,
     CRASH_KIND,
@@ -281,7 +281,7 @@ def set_aside(directory: str) -> str:
             os.unlink(os.path.join(directory, name))
 
     path = os.path.join(directory, NAME)
-    aside = os.path.join(directory, f"{prefix}{time.time_ns() // 1_000_000}")
+    aside = os.path.join(directory, f"{prefix}{wall_clock_ms()}")
     for suffix in ("-wal", "-shm", ""):
         with contextlib.suppress(FileNotFoundError):
             os.replace(path + suffix, aside + suffix)

@@ -20,6 +20,7 @@ from typing import Final
 
 import msgspec
 
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.position_file import PositionFile
@@ -453,7 +454,7 @@ class Journal:
 
     def _trim(self) -> None:
         self._untrimmed_bytes = 0
-        oldest_ms = time.time_ns() // 1_000_000 - self._limits.age_max_days * _MS_PER_DAY
+        oldest_ms = wall_clock_ms() - self._limits.age_max_days * _MS_PER_DAY
         while self._database.trim(self._limits.bytes_max, oldest_ms):
             pass
 

@@ -7,12 +7,12 @@ bounded number of them is held in memory, and also in the journal if there is on
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.protocol.outputs import EventOutput, LogEntry, LogValue, Publish
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import (
     AddressState,
     CauseCode,
@@ -27,7 +27,6 @@ from supvisors.domain.runs import STABLE_S
 from supvisors.journal import HistoryEntry, Journal
 from supvisors.journal.records import PROCESS_KIND, BoundedHistory
 
-NS_PER_MS: Final = 1_000_000
 #: Maximum length of each text in an entry, in characters, because some values come from peers.
 LENGTH_MAX: Final = 2_000
 #: A step of a plan or an outage is listed this often while it recurs within `REPEAT_GAP_MS`, as it
@@ -200,7 +199,7 @@ class SystemHistory:
         if log_entry.code == "master_changed" and facts.get("master") is None:
             template = _NO_MASTER
         entry = HistoryEntry(
-            time.time_ns() // NS_PER_MS,
+            wall_clock_ms(),
             template.kind,
             _render(template.who, facts),
             _render(template.what, facts),
@@ -280,7 +279,7 @@ class SystemHistory:
         # FATAL follows the BACKOFF of the same crash.
         if facts.cause != CauseCode.CRASH or event.state is ProcessState.FATAL:
             return
-        at_ms = time.time_ns() // NS_PER_MS
+        at_ms = wall_clock_ms()
         if at_ms > event.now_s * 1000 + FETCHED_AFTER_MS:
             at_ms = event.now_s * 1000
 

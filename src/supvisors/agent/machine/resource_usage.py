@@ -16,6 +16,7 @@ import psutil
 
 from supvisors.agent.machine import cgroup
 from supvisors.api.results import DiskBody, HostStatistics, ProcessStatistics
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.memory import measure_memory
 from supvisors.supervision.process_tree import ProcessStat, ProcessTree
 
@@ -103,7 +104,7 @@ class UsageMeter:
         received, sent = network or (0, 0)
         limit = after.cpu_limit
         return HostStatistics(
-            date_ms=time.time_ns() // 1_000_000,
+            date_ms=wall_clock_ms(),
             cpu_count=math.ceil(limit.processors) if limit else os.cpu_count() or 1,
             cpu_percent=round(cpu_percent or 0.0, 1),
             memory_used_bytes=used,
@@ -130,7 +131,7 @@ class UsageMeter:
 
         return [
             ProcessStatistics(
-                date_ms=time.time_ns() // 1_000_000,
+                date_ms=wall_clock_ms(),
                 namespec=name,
                 pid=pid,
                 children=len(family) - 1,

@@ -35,6 +35,7 @@ from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Current, Stale, Status, connect
 from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
+from supvisors.daemon.clock import wall_clock_ms
 
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
@@ -76,7 +77,7 @@ def record(
         nonlocal written
         recorder = Recorder(stream)
         async with open_stream(connect(host, event_port, curve=curve), probe) as events:
-            now_ms = time.time_ns() // 1_000_000
+            now_ms = wall_clock_ms()
             for body, facts in events.cluster.statuses():
                 recorder.write(RecordingEntry(0, Status(body, facts, now_ms)))
             started_s = time.monotonic()

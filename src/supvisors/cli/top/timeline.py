@@ -6,7 +6,6 @@ other entries.
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from typing import Final
 from supvisors.api.results import HistoryEntryBody
 from supvisors.cli.show.console import BAD, BUSY
 from supvisors.cli.top.text import Span, state_span
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import SKIPPED_EVENT, ProcessFacts, ProcessState, namespec
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 
@@ -74,7 +74,7 @@ class Timeline:
         self._last_batch = {tuple(entry.values()) for entry in batch}
 
     def add_notice(self, text: str, date_ms: int | None) -> None:
-        date_ms = date_ms or time.time_ns() // 1_000_000
+        date_ms = date_ms or wall_clock_ms()
         self._others.append(TimelineEntry(date_ms, "—", (text, BUSY), is_problem=True))
 
 

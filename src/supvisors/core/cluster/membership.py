@@ -232,10 +232,7 @@ class Membership(Reachability):
         for peer in self._addresses.of(changed):
             if peer.heartbeat is not None:  # a heartbeat is read according to its sender's role
                 self._read_report(peer, peer.heartbeat)
-                self.needs_long_form = self.needs_long_form.with_member(
-                    peer, self._differs(peer, peer.heartbeat)
-                )
-                self._review(peer)
+                self._compare_list(peer, peer.heartbeat)
 
     def restore_fences(self, fences: tuple[Fence, ...]) -> None:
         """Merge a backup's records of excluded (fenced) hosts, including those of removed hosts."""
@@ -257,10 +254,12 @@ class Membership(Reachability):
         """
         for peer in self._addresses.of(self._addresses.others & self.observers):
             if peer.heartbeat is not None:
-                self.needs_long_form = self.needs_long_form.with_member(
-                    peer, self._differs(peer, peer.heartbeat)
-                )
-                self._review(peer)
+                self._compare_list(peer, peer.heartbeat)
+
+    def _compare_list(self, peer: Address, heartbeat: Heartbeat) -> None:
+        differs = self._differs(peer, heartbeat)
+        self.needs_long_form = self.needs_long_form.with_member(peer, differs)
+        self._review(peer)
 
     # --- inputs ----------------------------------------------------------------------------
 

@@ -19,6 +19,7 @@ import zmq
 
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, SummaryUpdate, as_json
 from supvisors.client.event_filter import LastHosts
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.log import Log
 from supvisors.domain.model import Body
 from supvisors.web import limits
@@ -34,7 +35,7 @@ from supvisors.web.feed.messages import (
     subject_of,
 )
 from supvisors.web.feed.ring import MessageRing
-from supvisors.web.feed.selection import StreamFilter, now_ms
+from supvisors.web.feed.selection import StreamFilter
 from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
 from supvisors.wire.sync.outputs import Joined, Missed, Notification, ProcessRecord, Status
@@ -141,7 +142,7 @@ class Feed:
 
         While the agent is down, the message bypasses the clients' filters, so that all learn of it.
         """
-        data = as_json({"t": now_ms(), **msgspec.structs.asdict(self.summary)})
+        data = as_json({"t": wall_clock_ms(), **msgspec.structs.asdict(self.summary)})
         return StreamMessage("summary", data, Subject("summary") if self.summary.agent else None)
 
     async def snapshot(self, stream_filter: StreamFilter) -> StreamMessage:
@@ -190,7 +191,7 @@ class Feed:
                 )
         return as_json(
             {
-                "t": now_ms(),
+                "t": wall_clock_ms(),
                 **found,
                 "supvisors": next(iter(found["supvisors"]), None),
                 "summary": self.summary,
@@ -231,7 +232,7 @@ class Feed:
     def _skip_to(self, source: tuple[str, str, int]) -> None:
         """Include events that no message has carried in the IDs of the following messages."""
         place = self.ring.head.place
-        self.ring.advance_place(place.after(source, place.t or now_ms()))
+        self.ring.advance_place(place.after(source, place.t or wall_clock_ms()))
 
     def _update_summary(self, summary: ClusterSummary) -> None:
         is_responding = self.is_joined and time.monotonic() < self._link.received_s + SILENCE_S

@@ -13,12 +13,13 @@ from contextlib import aclosing
 from typing import Final
 
 from supvisors.api.control_socket import as_json
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.web import limits
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import JOURNALED, NO_ID, StreamId, StreamMessage, message_of
 from supvisors.web.feed.place import Place
 from supvisors.web.feed.replay import JournalReplay
-from supvisors.web.feed.selection import ReaderRequest, now_ms
+from supvisors.web.feed.selection import ReaderRequest
 from supvisors.wire.sync.outputs import Gap, Stale
 
 HEARTBEAT_PERIOD_S: Final = 15.0
@@ -87,7 +88,7 @@ class FeedReader:
                     yield chosen
 
     async def _unfiltered(self) -> Batches:
-        while (self._request.since_ms or 0) > now_ms():
+        while (self._request.since_ms or 0) > wall_clock_ms():
             await self._ring.wait()
             yield []
         after = self._request.after

@@ -6,12 +6,12 @@ A gap or a removal passes a filter whenever the messages that it affects could h
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import (
     AddressState,
     AlarmState,
@@ -166,16 +166,13 @@ def flag(query: Query, key: str, default: str = "no") -> bool:
     return word in ("yes", "true", "1")
 
 
-def now_ms() -> int:
-    """Return the current Unix time in ms."""
-    return time.time_ns() // 1_000_000
-
-
 def time_ms(query: Query, key: str) -> int | None:
     """Return a parameter as Unix time in ms, or None if absent. Raise `HttpError` if invalid."""
     text = single(query, key)
     if match := re.fullmatch(r"([0-9]{1,15})([smhd]?)", text):
-        return max(0, now_ms() - int(match[1]) * _UNITS_MS[match[2]]) if match[2] else int(text)
+        return (
+            max(0, wall_clock_ms() - int(match[1]) * _UNITS_MS[match[2]]) if match[2] else int(text)
+        )
     try:
         return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
     except (ValueError, OverflowError):

@@ -16,13 +16,14 @@ from typing import Final
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import HookBody
 from supvisors.config.hooks import HOOK_OPTIONS
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.log import Log
 from supvisors.domain.model import Body
 from supvisors.domain.notice import Notice
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError
-from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
+from supvisors.web.feed.selection import ReaderRequest, StreamFilter
 from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.conditions import sees_cluster
 from supvisors.web.hooks.damping import Damper, RecentFailures
@@ -56,7 +57,7 @@ class HookDispatcher:
         self._log = log
         store = HookStore(state_dir, log, privileges)
         self._store = store
-        self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
+        self._since_ms = wall_clock_ms() - FIRST_LOOK_BACK_MS
         state = store.state
         self._forget_removed(hooks)
         self._cluster_watch = ClusterWatch(
@@ -116,13 +117,13 @@ class HookDispatcher:
             for name, queue in self._queues.items():
                 queue.set_role(is_following=is_following)
                 self._cluster_watch.alerts[name].has_backlog = bool(queue.backlog.waiting)
-            self._enqueue(self._cluster_watch.handle_summary(now_ms(), change))
+            self._enqueue(self._cluster_watch.handle_summary(wall_clock_ms(), change))
             for name, damper in self._dampers.items():
-                for notification in damper.settled(now_ms()):
+                for notification in damper.settled(wall_clock_ms()):
                     self._queues[name].add(notification)
         else:
-            self._failures.observe(now_ms(), change)
-            self._enqueue(self._cluster_watch.handle_status(now_ms(), change))
+            self._failures.observe(wall_clock_ms(), change)
+            self._enqueue(self._cluster_watch.handle_status(wall_clock_ms(), change))
 
         state = self._store.state
         state.speaker_pid = os.getppid() if self._cluster_watch.was_notifier else 0
@@ -198,7 +199,9 @@ class HookDispatcher:
         subject = Subject("test", addresses=(local,))
         text = f"test message from hook {name} on {local}"
         if problem := await queue.try_once(
-            Notification(id_of("test", now_ms()), now_ms(), subject, text).with_ip(self._feed.ips)
+            Notification(id_of("test", wall_clock_ms()), wall_clock_ms(), subject, text).with_ip(
+                self._feed.ips
+            )
         ):
             raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
@@ -238,9 +241,9 @@ class HookDispatcher:
                     self._handle_message(message)
 
     def _handle_message(self, message: StreamMessage) -> None:
-        is_new_gap = message.event == "gap" and abs(now_ms() - self._gap_ms) > SAME_GAP_MS
+        is_new_gap = message.event == "gap" and abs(wall_clock_ms() - self._gap_ms) > SAME_GAP_MS
         if message.event == "event" or is_new_gap:
-            self._gap_ms = now_ms() if is_new_gap else 0
+            self._gap_ms = wall_clock_ms() if is_new_gap else 0
             notification = notification_from_event(message, self._feed.summary.address)
             if notification.subject.application not in self._cluster_watch.paused:
                 self._enqueue([notification])
@@ -255,5 +258,5 @@ class HookDispatcher:
             if notification.subject.header != "event":
                 self._store.changed()
             for name, damper in self._dampers.items():
-                if selected := damper.select(now_ms(), notification.with_ip(self._feed.ips)):
+                if selected := damper.select(wall_clock_ms(), notification.with_ip(self._feed.ips)):
                     self._queues[name].add(selected)

@@ -18,10 +18,11 @@ import msgspec
 
 from supvisors.api.control_socket import as_json
 from supvisors.config.hooks import FORM_TYPE, HookSettings
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.notice import PROBLEM_OF_PHASE
 from supvisors.text.plain_text import printable
 from supvisors.web.feed.messages import StreamMessage, Subject
-from supvisors.web.feed.selection import StreamFilter, now_ms
+from supvisors.web.feed.selection import StreamFilter
 
 #: The number of notifications that a rate limit summary quotes.
 QUOTED_MAX: Final = 10
@@ -80,7 +81,9 @@ def notification_from_event(message: StreamMessage, local: str) -> Notification:
     if message.event == "gap" or subject is None:
         text = f"some process events from {local} may have been lost"
         gap = Subject("gap", addresses=(local,))
-        return Notification(id_of("gap", local, data, now_ms()), now_ms(), gap, text, data)
+        return Notification(
+            id_of("gap", local, data, wall_clock_ms()), wall_clock_ms(), gap, text, data
+        )
     facts = data["facts"] or {}
     text = f"{subject.process} is {subject.state} on {local}"
     if subject.state in ("EXITED", "FATAL", "BACKOFF"):

@@ -12,6 +12,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 
 from supvisors.api.control_socket import as_json
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import filter_names
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed import selection
@@ -64,7 +65,7 @@ class EventRoutes:
 
     async def history(self, request: Request) -> ASGIApp:
         query = query_of(request)
-        now_ms = selection.now_ms()
+        now_ms = wall_clock_ms()
         selected = selection.parse_request(query, HISTORY_KEYS, "history")
         since_ms = now_ms - HISTORY_SINCE_MS if selected.since_ms is None else selected.since_ms
         until_ms = selection.time_ms(query, "until")
@@ -121,7 +122,7 @@ class EventRoutes:
             return []
         margin_s = 60  # the agent measures the age from when it receives the call
         found = await self._agent.query(
-            "get_history", (selection.now_ms() - since_ms) // 1000 + margin_s
+            "get_history", (wall_clock_ms() - since_ms) // 1000 + margin_s
         )
         return [
             (t_ms, {"event": "history", "data": {"t": t_ms, **each}})

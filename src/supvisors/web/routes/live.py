@@ -18,6 +18,7 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 from supvisors import __version__
 from supvisors.api.control_socket import as_json
 from supvisors.api.table import ROUTED, CommandSpec
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.web import limits
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed import selection
@@ -137,7 +138,7 @@ class _Connection:
         selection.check_known("key", request, ["id", action, *_ACTIONS[action]])
         self._requests = {n: task for n, task in self._requests.items() if not task.done()}
         if action == "ping":  # browser scripts cannot see WebSocket ping frames
-            await self._send_event(number, "result", {"t": selection.now_ms()})
+            await self._send_event(number, "result", {"t": wall_clock_ms()})
         elif action == "end":
             if (task := self._requests.get(number)) is not None:
                 if not _is_stream(task):

@@ -19,6 +19,7 @@ from starlette.types import ASGIApp
 from supvisors import __version__
 from supvisors.api.control_socket import GET_METRICS, AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.results import ProcessStatistics
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import (
     AddressState,
     ApplicationState,
@@ -28,7 +29,6 @@ from supvisors.domain.model import (
 )
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
-from supvisors.web.feed.selection import now_ms
 from supvisors.web.hooks.conditions import application_of, paused_applications
 from supvisors.web.routes.rest import compressed
 from supvisors.wire import HEADERS
@@ -217,7 +217,7 @@ def _operation_samples(summary: ClusterSummary) -> Iterator[Sample]:
 
     for suspension in summary.suspensions:
         application, _, name = suspension["namespec"].partition(":")
-        lasted_s = max(0, now_ms() - suspension["since_ms"]) / 1000
+        lasted_s = max(0, wall_clock_ms() - suspension["since_ms"]) / 1000
         yield "process_suspended_seconds", lasted_s, application, name, suspension["address"]
 
     states = Counter({"running": 0})
@@ -248,7 +248,7 @@ def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sampl
         yield from (("address_state", s is address.state, name, s.name) for s in AddressState)
         yield "address_loading_ratio", address.loading / 100, name
         if address.local_time_ms:
-            yield "tick_age_seconds", max(0, now_ms() - address.local_time_ms) / 1000, name
+            yield "tick_age_seconds", max(0, wall_clock_ms() - address.local_time_ms) / 1000, name
     for name, status in cluster.applications.items():
         yield from (
             ("application_state", s is status.state, name, s.name) for s in ApplicationState
