@@ -170,9 +170,8 @@ def time_ms(query: Query, key: str) -> int | None:
     """Return a parameter as Unix time in ms, or None if absent. Raise `HttpError` if invalid."""
     text = single(query, key)
     if match := re.fullmatch(r"([0-9]{1,15})([smhd]?)", text):
-        return (
-            max(0, wall_clock_ms() - int(match[1]) * _UNITS_MS[match[2]]) if match[2] else int(text)
-        )
+        count, unit = int(match[1]), match[2]
+        return max(0, wall_clock_ms() - count * _UNITS_MS[unit]) if unit else count
     try:
         return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
     except (ValueError, OverflowError):

@@ -198,11 +198,9 @@ class HookDispatcher:
         local = self._feed.summary.address
         subject = Subject("test", addresses=(local,))
         text = f"test message from hook {name} on {local}"
-        if problem := await queue.try_once(
-            Notification(id_of("test", wall_clock_ms()), wall_clock_ms(), subject, text).with_ip(
-                self._feed.ips
-            )
-        ):
+        now_ms = wall_clock_ms()
+        test = Notification(id_of("test", now_ms), now_ms, subject, text)
+        if problem := await queue.try_once(test.with_ip(self._feed.ips)):
             raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
     def _forget_removed(self, hooks: HookConfigs) -> None:

@@ -81,9 +81,8 @@ def notification_from_event(message: StreamMessage, local: str) -> Notification:
     if message.event == "gap" or subject is None:
         text = f"some process events from {local} may have been lost"
         gap = Subject("gap", addresses=(local,))
-        return Notification(
-            id_of("gap", local, data, wall_clock_ms()), wall_clock_ms(), gap, text, data
-        )
+        now_ms = wall_clock_ms()
+        return Notification(id_of("gap", local, data, now_ms), now_ms, gap, text, data)
     facts = data["facts"] or {}
     text = f"{subject.process} is {subject.state} on {local}"
     if subject.state in ("EXITED", "FATAL", "BACKOFF"):
