@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import time
+
+from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.api import results
-from supvisors.daemon.clock import wall_clock_ms
 from supvisors.journal.availability import PERIOD_MS, Durations
 
 
@@ -14,7 +16,7 @@ def get_availability(context: CommandContext, name: str) -> results.Availability
     Raises:
         CommandRejectedError: this agent knows no such application.
     """
-    now_ms = wall_clock_ms()
+    now_ms = time.time_ns() // NS_PER_MS
     periods = context.availability(name, now_ms)
     if periods is None:
         raise CommandRejectedError(

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import math
+import time
 from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise
 from typing import Final
 
+from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
@@ -16,7 +18,6 @@ from supvisors.agent.handlers.context import (
     FromDisk,
 )
 from supvisors.api.results import IncidentBody
-from supvisors.daemon.clock import wall_clock_ms
 from supvisors.journal.period import PeriodEvents
 from supvisors.wire.dialect2 import RecordMessage
 
@@ -27,7 +28,7 @@ def get_incidents(
     context: CommandContext, seconds: int, skip_seconds: int, with_entries: bool
 ) -> FromDisk[list[IncidentBody]]:
     """Read the events of a period in the journal's thread, and group them in a child process."""
-    now_ms = wall_clock_ms()
+    now_ms = time.time_ns() // NS_PER_MS
     since_ms = max(0, now_ms - 1000 * max(0, seconds))
     until_ms = now_ms - 1000 * skip_seconds if skip_seconds > 0 else None
 

@@ -5,6 +5,7 @@ A status that the event interface also publishes is returned with exactly the sa
 
 from __future__ import annotations
 
+import time
 from dataclasses import replace
 from typing import Final, TypeVar
 
@@ -26,7 +27,6 @@ from supvisors.core.explain.jobs import describe_job
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, JobStatus, PlanStatus
-from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import AddressStatus, Body, ExitFacts, HealthState, ProcessState
 from supvisors.domain.rules import ConciliationStrategy, StartingStrategy
 from supvisors.wire import body_as_dict
@@ -126,7 +126,7 @@ def get_history(context: CommandContext, seconds: int) -> list[results.HistoryEn
     Each entry has `date_ms` in POSIX ms, and the strings `kind`, `who`, `what` and `why`. `failure`
     is true for an entry that reports a failure.
     """
-    since_ms = wall_clock_ms() - 1000 * seconds
+    since_ms = time.time_ns() // NS_PER_MS - 1000 * seconds
     return [
         HistoryEntryBody(
             date_ms=entry.t_ms,
@@ -160,7 +160,7 @@ def get_status(context: CommandContext) -> results.StatusBody:
         "notes": list(context.view.notes),
         "copies": counts,
         "application_copies": application_copies(context.view, context.rules, counts),
-        "now_ms": wall_clock_ms(),
+        "now_ms": time.time_ns() // NS_PER_MS,
         **_topology(context),
     }
 
