@@ -112,7 +112,7 @@ def test_start_restart_and_stop_work_and_record_the_user(hosts: LiveCluster, top
     top.press("w")
     top.wait("State of shop:web explained", "^Wanted +stopped", USER, "^gamma: yes")
     top.press(f"gt/{USER} reported")
-    top.wait("shop:web +stopped +an operator")
+    top.wait("shop:web +stopped, reported by .* an operator")
     top.press("Enter")
 
 
