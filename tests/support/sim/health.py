@@ -147,7 +147,8 @@ class Checks:
         assert supervisord is not None, "the caller has found the process there"
         name = ":".join(key)
         run = supervisord.runs.run(name)
-        if agent is None or not agent.connected or host.frozen or run is None or not run.health:
+        is_idle = host.frozen or (run is not None and (run.suspended_ns or not run.health))
+        if agent is None or not agent.connected or run is None or is_idle:
             process.failures = 0
             return
         if process.agent is not agent:

@@ -12,7 +12,7 @@ import msgspec
 
 from supvisors.agent import handlers
 from supvisors.agent.handlers.context import CheckedRules
-from supvisors.core.operators.command import AdministrativeCommand, DesiredCommand
+from supvisors.core.operators.command import Command as MasterCommand
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.core.protocol.records import RulesRecord
@@ -418,7 +418,7 @@ class Operators:
             self._history.commands.sort(key=lambda command: command.issued_s)
         input_ = deferred.make_input(request)
         if call.caller is not call.executor and isinstance(input_, MasterRequest):
-            assert isinstance(input_.wanted, DesiredCommand | AdministrativeCommand)
+            assert isinstance(input_.wanted, MasterCommand)
             wanted = msgspec.structs.replace(input_.wanted, console=call.caller.host.address)
             input_ = replace(input_, wanted=wanted)
         call.executor.handle_input(input_)
