@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.explain.health import assess_health
+from supvisors.core.explain.health import assess_health, group_problems
 from supvisors.core.orchestration.revocations import RECONNECT_WAIT_S
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
@@ -169,7 +169,8 @@ def test_a_single_director_replaces_no_member_that_has_merely_vanished(topology:
     def look() -> None:
         agent = world.hosts["alpha"].agent
         assert agent is not None
-        hints.extend(each.hint for each in agent.view.notices)
+        (problem,) = group_problems(agent.view)
+        hints.extend(each.reason for each in problem.processes)
 
     world.scheduler.schedule(FAULT_S + 30, look)
     assert hosts_of_runs(world) == ["delta"]

@@ -82,7 +82,8 @@ def resume(
 
     # This is also true if there was no pause.
     text = f"{_subject(applications)} not" if applications else "no application is"
-    print_result("resume", True, f"{text} paused now", as_json)
+    confirmed = f"{confirm_off} counts as switched off, and " if confirm_off else ""
+    print_result("resume", True, f"{confirmed}{text} paused now", as_json)
 
 
 def _joined(applications: Sequence[str]) -> str:

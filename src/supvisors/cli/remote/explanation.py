@@ -39,9 +39,6 @@ _IN_PROGRESS: Final = frozenset(
     {"starting", "relocating", "stopping", "startable", "waiting_for_dependency"}
 )
 _HELD: Final = frozenset({"stopped_by_operator", "disabled", "stopped"})
-_FENCED_WITHOUT_MASTER: Final = (
-    "programs whose self_fence is auto or a number stop without a master, unless paused"
-)
 
 #: A label, such as "Cause", and its text.
 Line = tuple[str, str]
@@ -117,8 +114,6 @@ class Explanation:
         elif self._processes.keys().isdisjoint(causes.awaiting_master(self._status)):
             yield from self._own_lines()
             yield "Warning", cause
-            if self._hosts:
-                yield "Warning", _FENCED_WITHOUT_MASTER
         else:
             yield from self._self_fencing()
             yield "Cause", cause

@@ -185,13 +185,16 @@ class DesiredCommand(Command, frozen=True):
 
     Attributes:
         names: the applications, processes or hosts to which it applies.
-        kind: what `why` and the history attribute its starts and stops to.
     """
 
     names: tuple[Name, ...] = ()
 
-    kind: ClassVar[CauseKind]
     is_repeatable = True
+
+    @property
+    @abstractmethod
+    def kind(self) -> CauseKind:
+        """What `why` and the history attribute its starts and stops to."""
 
     def cause(self, timestamp: int) -> Cause:
         """Return the record that attributes starts and stops to this command."""

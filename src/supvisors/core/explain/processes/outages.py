@@ -63,6 +63,10 @@ def outage(
         needs_master = held is None and not _has_failed(process)
         why = with_details(reason, texts.status_details(outcomes[0]) if outcomes else "")
         warning = Notice("process_down", f"{name} is {evidence.state(process)}: {why}", found[1])
+
+        # The problem is its lost host, whose own hint does not say that an operator must act.
+        if any(each.slot.awaits_confirmation for each in outcomes):
+            reason += f". To continue, {found[1]}"
     elif is_running and held is None and any(map(evidence.has_quit, outcomes)):
         reason = QUIT_REASON
         warning = Notice(
