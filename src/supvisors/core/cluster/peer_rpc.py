@@ -35,8 +35,11 @@ TIMEOUT_S: Final = COMMAND_TIMEOUT_S
 CHECK_TIMEOUT_S: Final = 30
 #: The timeout for a reread, which includes an examination of the new definitions.
 REREAD_TIMEOUT_S: Final = TIMEOUT_S + EXAMINATION_TIMEOUT_S
-#: The delay before a retry, after a `not_yet` rejection or without a response.
+#: The delay before a retry without a response.
 RETRY_S: Final = 0.5
+#: The first delay after a `not_yet` rejection, which doubles up to `RETRY_S`. A new master's calls
+#: may overtake the heartbeat that announces it, and a failover waits for them.
+FIRST_PAUSE_S: Final = 1 / 32
 #: With this many pending calls, retries slow down. The responses are probably late rather than
 #: lost, and each retry would cause another one.
 MANY_CALLS: Final = 32
@@ -79,6 +82,7 @@ class _Pending:
         patience_s: the timeout for the response.
         retry_s: when to send it again, or `FOREVER_S` for never.
         is_refused: it was rejected with `not_yet`.
+        pause_s: the delay after the next such rejection.
         is_void: returns whether the call is obsolete and must not be repeated.
         received: the parts of a long result received so far, which form its end.
     """
@@ -91,6 +95,7 @@ class _Pending:
     patience_s: int = TIMEOUT_S
     retry_s: float = FOREVER_S
     is_refused: bool = False
+    pause_s: float = FIRST_PAUSE_S
     is_void: Callable[[], bool] = _never
     received: str = ""
 
@@ -256,7 +261,8 @@ class PeerCalls:
             return
         is_start = pending.call is not None and pending.call.action == "start"
         if response.not_yet and not is_start and self._clock.now + RETRY_S < pending.deadline_s:
-            pending.retry_s = self._clock.now + RETRY_S
+            pending.retry_s = self._clock.now + pending.pause_s
+            pending.pause_s = min(2 * pending.pause_s, RETRY_S)
             pending.is_refused = True
             self._find_due()
         elif response.after in (0, len(pending.received)) and response.after < RESULT_LENGTH_MAX:

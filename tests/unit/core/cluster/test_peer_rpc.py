@@ -163,7 +163,7 @@ def test_temporarily_rejected_call_is_retried_until_the_deadline() -> None:
     beta = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
     first = made.ask(beta)
     made.at(100.1).handle_result(beta, CallResult(first, "FAILED", "not now", not_yet=True))
-    assert (made.outcomes, made.calls.due_s) == ([], 100.1 + RETRY_S)
+    assert made.outcomes == []
     beta.incarnation = "its next one"
     made.at(100.1 + RETRY_S).expire()
     (output,) = made.outputs()
@@ -173,6 +173,22 @@ def test_temporarily_rejected_call_is_retried_until_the_deadline() -> None:
     last = CallResult(output.call.call_id, "FAILED", "not now", not_yet=True)
     made.at(100.0 + TIMEOUT_S).handle_result(beta, last)
     assert made.outcomes == [last]
+
+
+def test_rejected_call_is_retried_at_once_and_then_less_often() -> None:
+    made = Made()
+    call_id = made.ask(BETA)
+    pauses_s = []
+    for _ in range(6):
+        made.calls.handle_result(BETA, CallResult(call_id, "FAILED", "not now", not_yet=True))
+        due_s = made.calls.due_s
+        assert due_s is not None
+        pauses_s.append(due_s - made.clock.now)
+        made.at(due_s).expire()
+        (output,) = made.outputs()
+        assert isinstance(output, SendCall)
+        call_id = output.call.call_id
+    assert pauses_s == [1 / 32, 1 / 16, 1 / 8, 1 / 4, RETRY_S, RETRY_S]
 
 
 def test_call_from_a_host_that_is_not_running_is_rejected() -> None:
