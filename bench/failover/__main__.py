@@ -1,7 +1,7 @@
 """Measures what a client sees while each system keeps one service running on three hosts.
 
     make bench-failover                       outages and idle cost, ten minutes
-    make bench-failover ARGS=defaults         ten power cuts of each kind, fifteen minutes
+    make bench-failover ARGS=defaults         ten power cuts of each kind, nine minutes
     make bench-failover ARGS=hangs            hangs with equal health checks, four minutes
     make bench-failover ARGS=fences           overlaps and needless stops of self_fence, six minutes
     make bench-failover ARGS=busy             false failovers beside 16 busy loops, six minutes
