@@ -352,7 +352,12 @@ class PublishedCheck:
     def _allows_flags(self, status: ApplicationStatus, processes: Mapping[str, _Process]) -> bool:
         name = status.application_name
         failed = {each for each, process in processes.items() if process.may_have_failed}
-        excused = {n for n in processes if self._completed(name, n) or self._is_updated(name, n)}
+        is_starting = any(each.was(S.STARTING) for each in processes.values())
+        excused = {
+            each
+            for each in processes
+            if self._completed(name, each) or self._is_updated(name, each, is_starting=is_starting)
+        }
         if formula := self._workload.rules.application(name).operational_status:
             true = excused | {n for n, p in processes.items() if p.was(S.RUNNING)}
             false = {n for n, p in processes.items() if n in failed or not _is_always_ready(p)}
@@ -399,13 +404,17 @@ class PublishedCheck:
                 return True
         return False
 
-    def _is_updated(self, application: str, process: str) -> bool:
-        """Return whether an update has stopped a program, and has only just replaced its group."""
+    def _is_updated(self, application: str, process: str, *, is_starting: bool) -> bool:
+        """Return whether an update has stopped a program, and has only just replaced its group.
+
+        Args:
+            is_starting: its application has just started a program, for which this one may wait.
+        """
         program = f"{application}:{process}"
         last = next((run for run in reversed(self._history.runs) if run.program == program), None)
         if last is None or last.ending is not Ending.UPDATED:
             return False
-        return any(
+        return is_starting or any(
             (each.program, each.host) == (program, last.host)
             and self._calm_s() <= each.end_s < NEVER
             for each in self._history.installations
