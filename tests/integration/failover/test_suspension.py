@@ -52,7 +52,10 @@ class Site:
         hosts.wait_operation()
         self.hosts = hosts
         self.wait(lambda: all(each.permit_guard for each in hosts.by_name.values()))
-        self.name = next(n for n in hosts.names if hosts.by_name[n].info("store")["pid"])
+        self.name = wait_for(
+            lambda: next((n for n in hosts.names if hosts.by_name[n].info("store")["pid"]), ""),
+            hosts.logs,
+        )
         self.home = hosts.by_name[self.name]
         self.standbys = hosts.others(self.name)
         self.store = psutil.Process(self.home.info("store")["pid"])

@@ -244,6 +244,8 @@ def shrink(admin: Administrator, plain: bytes) -> None:
     # A host that was removed accidentally, along with its key, can be added again while it runs.
     roster.remove(["epsilon"], conf=admin.conf("alpha"))
     wait_for(lambda: "epsilon" not in admin.store("gamma").peers(), hosts.logs)
+    status = ("status", "-c", admin.conf("epsilon"))
+    wait_for(lambda: "this host is not part of the cluster" in run(*status).stdout, hosts.logs)
     key = admin.store("epsilon").public()
     roster.add("epsilon", hosts.places["epsilon"], key, conf=admin.conf("alpha"))
     admin.wait_cluster("alpha", "beta", "gamma", "epsilon", "zeta")

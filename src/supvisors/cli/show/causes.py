@@ -262,6 +262,8 @@ def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
         return f"this host cannot reach {listed(status['cluster']['directors'], 'or')}"
     if problem["code"] == "table_incomplete":
         return "too few hosts could read their assignment table"
+    if problem["code"] in ("machine_excluded", "host_removed"):
+        return "this host is not part of the cluster"
     if problem["code"] != "no_quorum":
         return "this host reaches no working master"
 

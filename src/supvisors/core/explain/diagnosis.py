@@ -45,12 +45,13 @@ def diagnose(
         drained: the drained hosts. Their shutdown is expected, as long as a quorum remains.
         now: the time of the last input, in seconds.
     """
-    yield from map(Finding, coordinator.own_name.warnings())
     if coordinator.own_name.is_suspended:
+        yield from map(_outside_cluster, coordinator.own_name.warnings())
         return
 
+    yield from map(Finding, coordinator.own_name.warnings())
     if coordinator.roster.has_left:
-        yield Finding(
+        yield _outside_cluster(
             Notice(
                 "host_removed",
                 f"{local.name} was removed from the cluster and no longer starts processes "
@@ -113,6 +114,14 @@ def invalid_applications(own: Iterable[Notice], peers: Iterable[Address]) -> Ite
             impact=HealthLevel.DEGRADED,
             is_down=True,
         )
+
+
+def _outside_cluster(warning: Notice) -> Finding:
+    """Return the finding of an excluded or removed host, which explains why nothing starts here."""
+    title = "This host is not part of the cluster"
+    return Finding(
+        warning, ProblemCause.NO_MASTER, warning.subject, title, str(warning), HealthLevel.DOWN
+    )
 
 
 def _no_master(coordinator: Coordinator) -> Finding:
