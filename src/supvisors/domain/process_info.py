@@ -20,19 +20,21 @@ from supvisors.domain.runs import (
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """The timing options of a program in the Supervisor configuration.
+    """The options with which Supervisor starts, restarts and stops a program.
 
     Attributes:
         startsecs: how many seconds it must run to count as started.
         startretries: how often Supervisor retries a failed start.
         stopwaitsecs: how many seconds Supervisor waits during a stop before it sends SIGKILL.
         priority: Supervisor starts programs with a lower value earlier, and stops them later.
+        has_autorestart: its `autorestart` is `true` or `unexpected`.
     """
 
     startsecs: int = 1
     startretries: int = 3
     stopwaitsecs: int = 10
     priority: int = 999
+    has_autorestart: bool = True
 
 
 DEFAULT_TIMING: Final = Timing()

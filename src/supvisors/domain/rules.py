@@ -171,6 +171,7 @@ class ApplicationRule:
         failover: the parser has applied its defaults to this rule and to those of the processes.
         move_after: for how many seconds a program must keep failing on a host before it leaves it;
             None for never.
+        is_wait_explicit: it has `failover`, and `move_after` is written.
     """
 
     start_sequence: int = 0
@@ -186,6 +187,7 @@ class ApplicationRule:
     restart_limit: int | None = None
     failover: Failover | None = None
     move_after: int | None = 0
+    is_wait_explicit: bool = False
 
     @property
     def stop_rank(self) -> int:
@@ -241,6 +243,9 @@ class ProcessRule:
         is_unfenced: under `failover`, it has an explicit `self_fence` of 0, or `for_commands` has
             found that it needs none.
         is_suspension_explicit: its `self_fence` is written as `suspend`.
+        is_wait_explicit: that of its application.
+        is_restart_explicit: under `failover`, a `running_failure_strategy` or a `restart_limit` is
+            written for it or for its application.
     """
 
     required: bool = False
@@ -272,6 +277,13 @@ class ProcessRule:
     move_after: int | None = 0
     is_unfenced: bool = False
     is_suspension_explicit: bool = False
+    is_wait_explicit: bool = False
+    is_restart_explicit: bool = False
+
+    @property
+    def spares_others(self) -> bool:
+        """Whether its failure moves its application only if that stops no working service."""
+        return self.has_failover and not self.is_wait_explicit
 
     @property
     def suspends(self) -> bool:
@@ -360,6 +372,14 @@ class ProcessRule:
         """Return whether a program of this kind may complete, in spite of `keeps_running`."""
         is_checked = self.readiness is not None or self.liveness is not None
         return kind is ProgramKind.ONE_SHOT and self.has_failover and not is_checked
+
+    def is_exit_final(self, kind: ProgramKind, *, has_autorestart: bool) -> bool:
+        """Return whether the program stays down after any exit, as it would under Supervisor.
+
+        An init job is retried nevertheless, because the rest of its application waits for it.
+        """
+        wants_retries = has_autorestart or self.is_restart_explicit or self.wait_exit
+        return self.is_service and self.is_one_shot(kind) and not wants_retries
 
     def needs_wait_exit(self, kind: ProgramKind) -> bool:
         """Return whether it is unclear if its dependents should wait for its start or its end.

@@ -313,6 +313,7 @@ class Run:
             had worked. It keeps its value when the run ends.
         is_memory_restart: its current process replaces one that has exceeded its memory limit.
         suspended_ns: since when it is suspended for lack of a permit, in POSIX ns, otherwise 0.
+        has_passed_all: one of its processes has passed each of its checks, including `liveness`.
     """
 
     incarnation: str
@@ -339,6 +340,7 @@ class Run:
     is_memory_restart: bool = False
     fence_change: int = 0
     suspended_ns: int = 0
+    has_passed_all: bool = False
 
     @property
     def execution_id(self) -> ExecutionId:

@@ -6,7 +6,15 @@ import dataclasses
 from collections.abc import Iterator
 from enum import Enum
 
-from supvisors.domain.rules import ApplicationRule, Check, ExtraArgs, Failover, ProcessRule
+from supvisors.domain.rules import (
+    MOVE_AFTER_S,
+    ApplicationRule,
+    Check,
+    ExtraArgs,
+    Failover,
+    ProcessRule,
+    RunningFailureStrategy,
+)
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
@@ -83,7 +91,11 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
         elements["restart_limit"] = "none"
     if rule.move_after is None:
         elements["move_after"] = NEVER
+    for name in _written_defaults(rule):
+        elements[name] += " (explicit)"
+    del elements["is_wait_explicit"]
     if isinstance(rule, ProcessRule):
+        del elements["is_restart_explicit"]
         if rule.suspends:
             is_explicit = rule.is_suspension_explicit
             elements["self_fence"] = "suspend (explicit)" if is_explicit else "suspend"
@@ -100,6 +112,17 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
     elif rule.failover is None:
         elements["failover"] = "none"
     return elements
+
+
+def _written_defaults(rule: ApplicationRule | ProcessRule) -> Iterator[str]:
+    """Yield the elements that have their default value, and act differently for being written."""
+    if rule.is_wait_explicit and rule.move_after == MOVE_AFTER_S:
+        yield "move_after"
+
+    is_default = rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS
+    is_written = isinstance(rule, ProcessRule) and rule.is_restart_explicit
+    if is_default and is_written and rule.restart_limit is None:
+        yield "running_failure_strategy"
 
 
 def _check_text(check: Check, element: str) -> str:

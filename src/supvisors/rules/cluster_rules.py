@@ -204,8 +204,8 @@ class ClusterRules:
     def digest(self) -> str:
         """A hash of the effective rules, or '' if there is no rules file.
 
-        It ignores comments, the order of elements, and whether a value is explicit or comes from a
-        default, a model or an alias.
+        It ignores comments, the order of elements, and whether a value comes from a model or an
+        alias. A written default counts only where it has an effect, as with `move_after`.
         """
         if not self.file:
             return ""

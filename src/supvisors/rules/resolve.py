@@ -35,6 +35,7 @@ _INHERITED = (
     "restart_limit",
     "self_fence",
 )
+_ABOUT_RESTARTS = frozenset({"running_failure_strategy", "restart_limit"})
 _CHECKS = ("readiness", "liveness", "memory_limit")
 _NOT_FOR_JOBS = frozenset(
     "apart instances readiness required running_failure_strategy start_sequence wait_exit".split()
@@ -72,11 +73,12 @@ def _application(
     }
     inherited["requires"] = declaration.values.get("requires", ())
     rule = _application_rule(declaration, diagnostics)
-    inherited["move_after"] = rule.move_after
+    inherited.update(move_after=rule.move_after, is_wait_explicit=rule.is_wait_explicit)
     imposed: dict[str, Any] = {}
     if rule.failover:
         inherited = _HIGHLY_AVAILABLE | inherited
         inherited.update(has_failover=True, infers_required=True, addresses=rule.addresses)
+        inherited["is_restart_explicit"] = not _ABOUT_RESTARTS.isdisjoint(declaration.values)
     elif rule.is_colocated:
         imposed["addresses"] = rule.addresses
 
@@ -216,6 +218,7 @@ def _warn_about_limit(owner: Declaration | Program, subject: str, diagnostics: D
 def _application_rule(declaration: Declaration, diagnostics: Diagnostics) -> ApplicationRule:
     defaults = _FAILOVER_DEFAULTS[declaration.values.get("failover")]
     fields = {**defaults, **declaration.values}
+    fields["is_wait_explicit"] = bool(defaults) and "move_after" in declaration.values
     if fields.get("move_after") == NEVER:
         fields["move_after"] = None
     if fields.get("self_fence") == SUSPEND:
@@ -240,6 +243,8 @@ def _process_rule(
     diagnostics: Diagnostics,
 ) -> ProcessRule:
     fields = {**inherited, **values}
+    if inherited.get("has_failover") and not _ABOUT_RESTARTS.isdisjoint(values):
+        fields["is_restart_explicit"] = True
     if "schedule" in values:
         _check_job(program, inherited, values, diagnostics)
         fields.update(start_sequence=0, running_failure_strategy=RunningFailureStrategy.CONTINUE)

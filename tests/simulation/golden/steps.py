@@ -159,7 +159,8 @@ def _changes(dump: Dump, results: list[Result], statuses: dict[str, str]) -> Ite
                 parts.append(f"is {status}")
 
             stay = outcome.stay
-            staying = f"{stay.reason} {stay.next_host}".rstrip() if stay else ""
+            words = (stay.reason, stay.next_host, stay.bystander, stay.offered_host) if stay else ()
+            staying = " ".join(filter(None, words))
             if statuses.get(f"stay of {name}", "") != staying:
                 statuses[f"stay of {name}"] = staying
                 parts += [f"stays: {staying}"] if staying else []

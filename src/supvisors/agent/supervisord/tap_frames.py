@@ -79,6 +79,7 @@ class ProcessFrame(msgspec.Struct):
     floating_ip: str = ""
     rules: LoadedRules | None = None
     can_suspend: bool = True
+    has_autorestart: bool = True
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -407,7 +408,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         why=_cause(frame.cause),
         restarts=frame.restarts,
         again=frame.again,
-        timing=Timing(*frame.timing, frame.priority),
+        timing=Timing(*frame.timing, frame.priority, frame.has_autorestart),
         index=frame.index,
         program=frame.program[:TEXT_LENGTH_MAX],
         has_log=frame.has_log,

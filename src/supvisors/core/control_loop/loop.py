@@ -606,7 +606,7 @@ class ControlLoop:
         if previous is not None:
             self._placed_by_load[previous.slot.rule.expected_loading].discard(key)
             self._awaiting.get(previous.own_status.subject, {}).pop(key, None)
-        if outcome is not None and outcome.own_status.reason is Reason.HOST_UNREACHABLE:
+        if outcome is not None and outcome.own_status.reason in _AWAITS_REPORT:
             self._awaiting[outcome.own_status.subject][key] = None
         if outcome is not None and _depends_on_load(outcome):
             self._placed_by_load[outcome.slot.rule.expected_loading].add(key)
@@ -717,6 +717,7 @@ class ControlLoop:
 _DUE: Final = (State.STARTABLE, State.UNSCHEDULABLE)
 #: The reasons of running slots that may wait to be replaced.
 _KEPT_RUNNING: Final = (Reason.NOT_READY, Reason.REQUIREMENT)
+_AWAITS_REPORT: Final = (Reason.HOST_UNREACHABLE, Reason.AGENT_DOWN)
 #: The reasons that can change when a host gains or loses room for a slot.
 _BY_ROOM: Final = (
     Reason.NO_HOST_FITS,

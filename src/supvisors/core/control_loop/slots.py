@@ -483,6 +483,9 @@ def _with_section(slot: Slot, info: ProcessInfo) -> Slot:
         rule=slot.rule.for_kind(info.kind),
         kind=info.kind,
         priority=info.timing.priority,
+        is_exit_final=slot.rule.is_exit_final(
+            info.kind, has_autorestart=info.timing.has_autorestart
+        ),
         program="" if info.index is None else info.program,
     )
 

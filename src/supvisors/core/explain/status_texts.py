@@ -120,6 +120,10 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "it is not started elsewhere, because {subject} does not report and may still run it",
         _AGENT,
     ),
+    (State.FAILED, Reason.AGENT_DOWN): (
+        "it has failed on {subject}, and is retried there when the agent of that host is back",
+        _AGENT + ", or run 'supvisors move {name} HOST'",
+    ),
     (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
     (State.FAILED, Reason.NOT_READY): (
         "it keeps running on {subject}, but {missed}",

@@ -24,6 +24,8 @@ _BECAUSE: Final[Mapping[StayReason, str]] = {
     StayReason.REQUIRED_STOPPED: "an operator has stopped a required program",
     StayReason.NEVER: "move_after is never",
     StayReason.NOT_NEEDED: "{name} is not required",
+    StayReason.BYSTANDER: "a move would also stop {bystander}",
+    StayReason.AGENT_DOWN: "the agent there is down",
     StayReason.NO_OTHER_HOST: "no other host is left to try",
     StayReason.BETWEEN_PASSES: "it has recently tried the other hosts",
     StayReason.MIGHT_NOT_START: "it might not start on another host",
@@ -53,7 +55,7 @@ def outlook(cluster: Cluster, outcome: SlotOutcome) -> str:
     if not stay.next_host:
         if stay.reason not in _BECAUSE:
             return ""
-        because = _BECAUSE[stay.reason].format(name=slot.namespec)
+        because = _BECAUSE[stay.reason].format(name=slot.namespec, bystander=stay.bystander)
         return f"For now, {mover} stays on {host}, because {because}"
 
     failed_s = failing_s(cluster, slot)
@@ -78,8 +80,9 @@ def with_choices(hint: str, cluster: Cluster, outcome: SlotOutcome | None) -> st
         return hint
 
     slot = outcome.slot
-    if stay.reason is StayReason.NEVER:
-        choices = f"if its host is to blame, run 'supvisors move {_moved_name(slot)} HOST'"
+    if stay.reason in (StayReason.NEVER, StayReason.BYSTANDER):
+        host = stay.offered_host or "HOST"
+        choices = f"if its host is to blame, run 'supvisors move {_moved_name(slot)} {host}'"
     elif stay.next_host:
         choices = (
             f"to move it now, run 'supvisors move {_moved_name(slot)} {stay.next_host}'. To keep "
@@ -94,17 +97,16 @@ def with_choices(hint: str, cluster: Cluster, outcome: SlotOutcome | None) -> st
 def actions(cluster: Cluster, outcome: SlotOutcome | None) -> list[Action]:
     """Return the commands of `with_choices` for the web UI."""
     stay = _shown_stay(cluster, outcome) if outcome is not None else None
-    if outcome is None or stay is None or not stay.next_host:
+    if outcome is None or stay is None or not (host := stay.next_host or stay.offered_host):
         return []
 
     slot = outcome.slot
     application = application_of(slot.namespec)
     namespec = slot.namespec if slot.home is None else f"{application}:*"
-    label = f"Move {_moved_name(slot)} to {stay.next_host}"
-    return [
-        action(label, "move_process", namespec=namespec, address=stay.next_host),
-        action(f"Pause {application}", "pause", applications=application),
-    ]
+    label = f"Move {_moved_name(slot)} to {host}"
+    move = action(label, "move_process", namespec=namespec, address=host)
+    pause = action(f"Pause {application}", "pause", applications=application)
+    return [move, pause] if stay.next_host else [move]
 
 
 def _moved_name(slot: Slot) -> str:

@@ -307,6 +307,8 @@ def _failure_policy(slot: Slot, reason: Reason) -> tuple[str, str]:
         return "because it has autostart = false", ""
     if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:
         return "because no other host can run it", ""
+    if slot.is_exit_final:
+        return "because it has autorestart = false", ""
     if rule.is_service and reason is Reason.CRASHED:
         return "because it never became ready", "starting_failure_strategy"
     if rule.wait_exit:

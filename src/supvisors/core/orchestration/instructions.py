@@ -318,6 +318,8 @@ class HostInstructions:
         namespec = instruction.namespec
         kind, timing, _ = self._local_programs[namespec]
         is_one_shot = rule.is_one_shot(kind)
+        is_exit_final = rule.is_exit_final(kind, has_autorestart=timing.has_autorestart)
+        is_retried = rule.is_restarted and not is_exit_final
         is_excluded = not rule.lists(self._local.name, self._labels)
         depth = self._requirements.depth(namespec)
 
@@ -329,7 +331,7 @@ class HostInstructions:
             suspends=self._can_be_replaced(namespec),
             is_excluded=is_excluded,
             # The master would not start it here again, and it may fit nowhere else.
-            counts_failures=rule.is_restarted and not is_excluded and not self._is_drained,
+            counts_failures=is_retried and not is_excluded and not self._is_drained,
             is_sequenced=rule.start_sequence > 0,
             keeps_running=rule.keeps_running and not is_one_shot,
             is_one_shot=is_one_shot,

@@ -25,6 +25,7 @@ questions that several steps ask:
     placement.py   Which host fits this program? `apart.py` keeps partners on different machines.
     homes.py       Which host or node fits this colocated application?
     moves.py       Must this program, or this application, leave its host?
+    bystanders.py  Would that move stop a service that works?
 
 `loaded_rules.py` applies the `requires` and `schedule` of a host that has another release.
 
@@ -57,6 +58,7 @@ Programs and runs:
     probation    The time for which a rolling restart watches a new run before it goes on.
     init job     A program with `wait_exit`. Later programs start only when it has completed.
     one-shot     Another program whose expected exit is a completion, and not a failure.
+    final exit   With `autorestart = false`, any exit is the end, and a failure moves nothing.
     restarted    A rule `is_restarted` if it has RESTART_PROCESS or RESTART_APPLICATION.
     service      A restarted program that is not an init job. After three failures in a row on one
                  host, and after `move_after`, it tries another if it may. Ten minutes of uptime

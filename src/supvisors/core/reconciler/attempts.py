@@ -24,7 +24,7 @@ from supvisors.core.reconciler.model import Application, Cluster, Slot
 from supvisors.core.reconciler.move_after import has_waited
 from supvisors.core.reconciler.placement import Obstacle, host_for, kept_host, obstacle
 from supvisors.core.reconciler.returns import is_arriving
-from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_final
+from supvisors.core.reconciler.runs import has_crashed, has_rebooted, is_autostart_due, is_final
 from supvisors.domain.immutable import immutable
 from supvisors.domain.rules import RunningFailureStrategy
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
@@ -81,7 +81,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     """Return why, when and on which host a program that is down would start."""
     cause = start_cause(cluster, application, slot)
     assignment = slot.assignment
-    if assignment is None or _starts_afresh(cluster, slot, assignment.run):
+    if assignment is None or _starts_afresh(cluster, application, slot, assignment.run):
         return Attempt(cause, host_for(cluster, application, slot, cause))
 
     run = assignment.run
@@ -119,8 +119,11 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     )
 
 
-def _starts_afresh(cluster: Cluster, slot: Slot, run: RunRecord) -> bool:
+def _starts_afresh(cluster: Cluster, application: Application, slot: Slot, run: RunRecord) -> bool:
     """Return whether a command or an update has followed a run, so its failures are forgotten."""
+    if is_autostart_due(cluster, application, slot, run):
+        return True
+
     # Nothing retries a paused program, but a new supervisord would start one that was FATAL.
     if slot.desired.is_paused and has_rebooted(cluster, run):
         return True
@@ -258,6 +261,10 @@ def start_cause(cluster: Cluster, application: Application, slot: Slot) -> Cause
     # Its application restarts, including the programs that had failed.
     if run.round < record.retry_round:
         return record.retry_cause
+
+    if is_autostart_due(cluster, application, slot, run):
+        returned = Cause(kind=CauseKind.HOST_RETURNED, subject=slot.namespec, address=run.address)
+        return record.cause if run.round < record.round else returned
 
     # Its application moves. A start that had not succeeded by then keeps its own cause.
     if run.round < record.round and (run.has_started or run.stop_requested is not None):

@@ -17,7 +17,9 @@ from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import (
     drain_of,
     has_crashed,
+    has_ended_by_itself,
     has_rebooted,
+    is_autostart_due,
     is_final,
     is_moved_away,
 )
@@ -44,6 +46,11 @@ def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | 
         return None
     if run.round < application.record.retry_round:
         return None
+
+    if is_autostart_due(cluster, application, slot, run):
+        return None
+    if run.phase is Phase.START_FAILED and has_ended_by_itself(slot, run):
+        return Reason.START_FAILED
 
     if has_crashed(run):
         return None if _is_crash_forgotten(cluster, slot, run) else Reason.CRASHED
@@ -138,6 +145,8 @@ def is_retried(slot: Slot, cause: Cause) -> bool:
 
     # A job that an operator has started runs once, and the operator sees its result.
     if rule.wait_exit and (cause.kind in _OPERATOR_STARTS or rule.start_sequence <= 0):
+        return False
+    if slot.is_exit_final:
         return False
     return rule.is_restarted and not is_stopped_by_failed_start(slot, cause)
 

@@ -240,6 +240,10 @@ class StayReason(StrEnum):
     NOT_NEEDED = "not_needed"
 
     # A move would not help, or would do harm.
+    #: It would stop a service that works; see `bystanders.py`.
+    BYSTANDER = "bystander"
+    #: The agent of the home is down, so nothing could stop the programs there.
+    AGENT_DOWN = "agent_down"
     NO_OTHER_HOST = "no_other_host"
     BETWEEN_PASSES = "between_passes"
     #: It runs although it is UNHEALTHY, and might end up with no process at all.
@@ -264,10 +268,13 @@ class Stay:
 
     Attributes:
         next_host: where it would go if it keeps failing, or '' if it would stay nevertheless.
+        bystander, offered_host: for BYSTANDER, that service, and where `move` could take them.
     """
 
     reason: StayReason
     next_host: str = ""
+    bystander: str = ""
+    offered_host: str = ""
 
 
 @immutable
@@ -310,6 +317,7 @@ class Slot:
             recorded and never cause the stop of another copy, because members are not trusted.
         occupants: by node, the programs there that have the same `apart`, including this one.
         kind, priority: under `failover`, those of its Supervisor section.
+        is_exit_final: see `ProcessRule.is_exit_final`.
         program: under `failover`, the name of that section if it has `numprocs`, otherwise ''.
         is_omitted: its application does without it, because the home does not define it.
         lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
@@ -341,6 +349,7 @@ class Slot:
     occupants: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     kind: ProgramKind = ProgramKind.SERVER
     priority: int = 0
+    is_exit_final: bool = False
     program: str = ""
     is_omitted: bool = False
     lacking: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -389,6 +398,11 @@ class Slot:
     def is_serving(self) -> bool:
         """Whether it has an active run. A floating address alone serves no client."""
         return self.active_run is not None and self.kind is not ProgramKind.FLOATING_ADDRESS
+
+    @property
+    def worked_on(self) -> str:
+        """The host on which it last worked, or ''."""
+        return self.assignment.worked_on if self.assignment is not None else ""
 
     @property
     def working_since_s(self) -> float:
@@ -563,6 +577,8 @@ class Reason(StrEnum):
     HOST_LOST = "host_lost"
     HOST_SHUT_DOWN = "host_shut_down"
     HOST_UNREACHABLE = "host_unreachable"
+    #: It has failed, and is retried on its host when the agent there is back.
+    AGENT_DOWN = "agent_down"
     HOST_DRAINED = "host_drained"
     HOST_JOINED_LATE = "host_joined_late"
     PROGRAM_REMOVED = "program_removed"
@@ -599,9 +615,11 @@ class Reason(StrEnum):
 #: The reasons of a failed program that the master keeps trying to start.
 RETRIES: Final = frozenset({Reason.BACK_OFF, Reason.RETRYING})
 #: The reasons of a program that is down, and that an operator can still send to another host.
-MOVABLE_WHILE_DOWN: Final = RETRIES | {Reason.HOST_SHUT_DOWN}
+MOVABLE_WHILE_DOWN: Final = RETRIES | {Reason.HOST_SHUT_DOWN, Reason.AGENT_DOWN}
 #: The reasons of a start that waits for the host of the previous run.
-AWAITS_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
+AWAITS_HOST: Final = frozenset(
+    {Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE, Reason.AGENT_DOWN}
+)
 #: The failures that are due to a program, and not to the absence of a host.
 OWN_FAILURES: Final = RETRIES | {
     Reason.START_FAILED,

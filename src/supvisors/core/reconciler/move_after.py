@@ -5,10 +5,11 @@ that has worked on its host is therefore retried there until its failing time re
 
 Terms:
 
+    worked        It has been ready on a host, and has passed its liveness check there if it has
+                  one. At its very first start, being ready is enough. A job has to complete.
     uptime        For how long a program has been ready since its last failure on this host.
                   Expected exits and restarts for `memory_limit` are no failures.
-    proof time    The uptime after which it has *worked* on a host to which it has moved. If it has
-                  never worked anywhere, being ready once is enough, and a job has to complete.
+    proof time    The uptime after which it has recovered from a failure.
     failing time  The time since its first failure on this host, without each uptime that has
                   reached the proof time. Ten minutes of uptime, or another host, clear it.
     excuse        A pause, an unfinished update or the stop of a required program. While it lasts,
@@ -58,6 +59,13 @@ def reason_to_wait(slot: Slot) -> StayReason | None:
     if assignment.worked_on != assignment.run.address:
         return None
     return StayReason.WAITING if assignment.failing_ms < 1000 * slot.rule.move_after else None
+
+
+def wait_end_s(slot: Slot) -> float | None:
+    """Return when the wait of a program that stays down would be over, or None for never."""
+    if slot.rule.move_after is None or slot.assignment is None:
+        return None
+    return slot.changed_s + slot.rule.move_after - slot.assignment.failing_ms / 1000
 
 
 def has_recent_failure(slot: Slot) -> bool:
@@ -210,11 +218,15 @@ def _with_result(
 ) -> Assignment:
     """Record what the present state of the assigned run shows: a success, a failure or both."""
     run = assignment.run
+
+    # Its next run is a new start, and does not replace a process that has worked.
+    if slot.is_exit_final and run.phase in (Phase.COMPLETED, Phase.CRASHED):
+        return _with_times_of(assignment, _unmeasured(assignment))
     if run.phase is Phase.COMPLETED:
         return _with_times_of(assignment, replace(_unmeasured(assignment), worked_on=run.address))
 
     # This also holds for a run that has failed since, as during an election.
-    if not assignment.worked_on and slot.is_ready(run):
+    if assignment.worked_on != run.address and _has_worked(slot, assignment):
         assignment = replace(assignment, worked_on=run.address)
 
     if not has_failed_meanwhile and not _is_failing(slot, run):
@@ -224,6 +236,12 @@ def _with_result(
     if assignment.failed_at or assignment.is_excused:
         return assignment
     return replace(assignment, failed_at=max(1, cluster.timestamp))
+
+
+def _has_worked(slot: Slot, assignment: Assignment) -> bool:
+    reported = slot.reported(assignment.run)
+    is_live = slot.rule.liveness is None or (reported is not None and reported.has_passed_all)
+    return slot.is_ready(assignment.run) and (is_live or not assignment.worked_on)
 
 
 def _after_failure(slot: Slot, assignment: Assignment) -> Assignment:

@@ -13,7 +13,6 @@ from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.core.reconciler.failures import has_failed_on_host
 from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import Application, Cluster, Slot, SlotOutcome
-from supvisors.core.reconciler.move_after import proof_time_s
 from supvisors.core.reconciler.moves import Moves, required_programs_work
 from supvisors.core.reconciler.observe import observe
 from supvisors.domain.immutable import replace
@@ -35,22 +34,20 @@ def updated_record(
         return record, None
 
     stable_s = _stable_s(cluster, application, outcomes)
-    proven_s = _proven_s(record, outcomes, stable_s)
-    unproven = tuple(name for name, at_s in proven_s.items() if cluster.now_s < at_s)
-    record = replace(record, unproven=unproven)
+    slots = [outcome.slot for outcome in outcomes]
+    homes = Homes(cluster, application, slots)
+    proven = {slot.namespec for slot in slots if homes.place_of(slot.worked_on) == record.home}
+    unproven = tuple(name for name in record.unproven if name not in proven)
+    record = replace(record, unproven=unproven if cluster.now_s < stable_s else ())
 
     # The pass is over if the application is stable, or if an operator has started it since.
-    homes = Homes(cluster, application, (outcome.slot for outcome in outcomes))
     if record.failed_homes and (cluster.now_s >= stable_s or not homes.failed_homes()):
         record = replace(record, failed_homes=(), failed_at=0, pause_s=0, leaving=None)
 
     if not record.failed_homes and not record.unproven:
         return replace(record, fallback=""), None
 
-    deadlines_s = [
-        at_s for at_s in (stable_s, *proven_s.values()) if cluster.now_s < at_s < math.inf
-    ]
-    return record, min(deadlines_s, default=None)
+    return record, stable_s if cluster.now_s < stable_s < math.inf else None
 
 
 def _with_home(
@@ -123,15 +120,3 @@ def _stable_s(cluster: Cluster, application: Application, outcomes: Sequence[Slo
     first_service_s = min(serving_s, default=math.inf)
     required_s = [slot.working_since_s for slot in healthy if slot.rule.required]
     return max([first_service_s, *required_s]) + STABLE_S
-
-
-def _proven_s(
-    record: ApplicationRecord, outcomes: Sequence[SlotOutcome], stable_s: float
-) -> dict[str, float]:
-    """Return when each unproven program will be proven, which is at `stable_s` at the latest."""
-    proven_s = dict.fromkeys(record.unproven, stable_s)
-    for outcome in outcomes:
-        slot = outcome.slot
-        if slot.namespec in proven_s and outcome.is_healthy:
-            proven_s[slot.namespec] = min(stable_s, slot.working_since_s + proof_time_s(slot))
-    return proven_s

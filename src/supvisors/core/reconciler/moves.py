@@ -31,6 +31,7 @@ completed. The drain of a colocated application waits for a scheduled job that r
 A paused application never moves; see `pauses.py`.
 
 Cases 2 and 3 apply only when the program has kept failing for `move_after`; see `move_after.py`.
+Unless that option is written, case 3 also stops no service that works; see `bystanders.py`.
 
 A decision against a move is a `Stay` with a named reason, which `why` shows to the operator. None
 means that nothing asks for a move.
@@ -68,6 +69,7 @@ from typing import Final
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.apart import Occupancy
 from supvisors.core.reconciler.attempts import BACK_OFF_S, hosts_to_avoid, next_attempt
+from supvisors.core.reconciler.bystanders import Bystanders
 from supvisors.core.reconciler.failures import (
     has_failed_on_host,
     host_end_cause,
@@ -81,6 +83,7 @@ from supvisors.core.reconciler.model import (
     RETRIES,
     Application,
     Cluster,
+    HostState,
     Reason,
     Slot,
     SlotOutcome,
@@ -107,12 +110,14 @@ from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import (
     current_runs,
     drain_of,
+    has_ended_by_itself,
     is_final,
     is_lingering,
     is_moved_away,
     is_stopped,
     is_superseded,
     restart_cause,
+    stopped_at,
     while_stopping,
 )
 from supvisors.domain.immutable import immutable, replace
@@ -379,6 +384,7 @@ class Moves:
         self._outcomes = outcomes
         self._slots = [outcome.slot for outcome in outcomes]
         self._homes = Homes(cluster, application, self._slots)
+        self._bystanders = Bystanders(cluster, application, self._slots)
         #: The results of `_next_host`.
         self._next_hosts: dict[Hashable, str] = {}
 
@@ -609,9 +615,16 @@ class Moves:
         if wait is not None and wait is not StayReason.WAITING:
             return Stay(wait)
 
+        # The stops would arrive only when that agent is back, and the host may be fine by then.
+        if self._has_run_without_agent:
+            return Stay(StayReason.AGENT_DOWN)
+
         plan = self._plan_for(failed.slot, run)
         if isinstance(plan, Stay):
             return plan
+
+        if bystander := self._bystanders.of(failed.slot, begins_pass=plan.begins_pass):
+            return Stay(StayReason.BYSTANDER, bystander=bystander, offered_host=plan.next_host)
 
         # The mailer has been broken for days, but the web server has only just begun to fail.
         is_own_move = failed.slot.rule.required or self._is_unproven(failed.slot, run)
@@ -621,6 +634,11 @@ class Moves:
         if reason := wait or self._reason_to_retry(failed, run, begins_pass=plan.begins_pass):
             return Stay(reason, plan.next_host)
         return plan.move
+
+    @cached_property
+    def _has_run_without_agent(self) -> bool:
+        hosts = {run.address for slot in self._slots for run in slot.live_runs}
+        return any(self._cluster.host(name).state is HostState.UNREACHABLE for name in hosts)
 
     def _is_unproven(self, slot: Slot, run: RunRecord) -> bool:
         return slot.namespec in self._record.unproven or is_arriving(slot, run)
@@ -633,7 +651,9 @@ class Moves:
             return StayReason.OLD_FAILURE
         if run.address not in (slot.home or ()):
             return StayReason.OUTSIDE_HOME
-        if not is_retried(slot, cause) and not is_arriving(slot, run):
+        if has_ended_by_itself(slot, run):
+            return StayReason.NOT_RETRIED
+        if not (is_retried(slot, cause) or is_arriving(slot, run) or slot.is_exit_final):
             return StayReason.NOT_RETRIED
 
         # A rolling restart keeps the home. Only the retries after its failure may leave it.
@@ -759,8 +779,8 @@ class Moves:
         # Suppose that a mailer has been crashing for days, and an operator stops the web server.
         # No service works then, but only a failure that has begun since moves the application.
         sequenced = (slot for slot in self._slots if slot.rule.start_order < math.inf)
-        stopped_at = max(map(_stopped_at, sequenced), default=0)
-        return failed.assignment is not None and failed.assignment.failed_at >= stopped_at
+        last_stop_at = max(map(stopped_at, sequenced), default=0)
+        return failed.assignment is not None and failed.assignment.failed_at >= last_stop_at
 
     def _next_host(self, failed: Slot, move: Move, *, is_needed: bool) -> str:
         """Return the failed program's host after a move, or '' if no home would be better."""
@@ -1043,13 +1063,6 @@ def may_recover_by_move(outcomes: Sequence[SlotOutcome]) -> set[str]:
         names = found
 
 
-def _stopped_at(slot: Slot) -> int:
-    """Return the timestamp of the operator's stop that keeps a program down, or 0."""
-    if slot.desired.is_stopped:
-        return slot.desired.stop.timestamp
-    return slot.run.ended_at if slot.run is not None and is_stopped(slot) else 0
-
-
 def _is_being_retried(outcome: SlotOutcome) -> bool:
     """Return whether a program has failed recently, and runs or will be started again."""
     slot = outcome.slot
@@ -1098,8 +1111,10 @@ def _is_down_without_host(outcome: SlotOutcome) -> bool:
 
 
 def _runs_in_next_round(outcome: SlotOutcome) -> bool:
-    is_completed = outcome.own_status.reason is Reason.COMPLETED
-    return bool(outcome.slot.live_runs) or (is_completed and outcome.slot.rule.start_sequence > 0)
+    slot = outcome.slot
+    has_exited = slot.run is not None and has_ended_by_itself(slot, slot.run)
+    is_over = has_exited or outcome.own_status.reason is Reason.COMPLETED
+    return bool(slot.live_runs) or (is_over and slot.rule.start_sequence > 0)
 
 
 def _restarts_in_place(cluster: Cluster, outcome: SlotOutcome, run: RunRecord) -> bool:

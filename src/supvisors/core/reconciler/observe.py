@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
+from supvisors.core.reconciler.bystanders import Bystanders
 from supvisors.core.reconciler.fence_changes import with_fence_change
 from supvisors.core.reconciler.model import Application, Cluster, HostState, PermitWait, Slot
 from supvisors.core.reconciler.move_after import reason_to_wait, with_times
@@ -78,7 +79,7 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     assignment = _with_progress(cluster, application, slot, assignment)
     if assignment != previous:
         slot = with_assignment(cluster, slot, assignment)
-    return _with_unhealthy_hosts(slot, (*known, *found))
+    return _with_unhealthy_hosts(cluster, application, slot, (*known, *found))
 
 
 def with_assignment(cluster: Cluster, slot: Slot, assignment: Assignment) -> Slot:
@@ -507,7 +508,9 @@ def _was_stopped_before_failover(slot: Slot, previous: Assignment, run: RunRecor
 # --- step 2: what follows for the assignment -----------------------------------------------
 
 
-def _with_unhealthy_hosts(slot: Slot, runs: Sequence[RunRecord]) -> Slot:
+def _with_unhealthy_hosts(
+    cluster: Cluster, application: Application, slot: Slot, runs: Sequence[RunRecord]
+) -> Slot:
     """Record the hosts that have used up their health restarts on any copy of the program."""
     for run in runs:
         assignment = slot.assignment
@@ -515,7 +518,7 @@ def _with_unhealthy_hosts(slot: Slot, runs: Sequence[RunRecord]) -> Slot:
             continue
 
         # While it has to stay on its host, a process that hangs is restarted each time.
-        if run.address == assignment.run.address and reason_to_wait(slot):
+        if run.address == assignment.run.address and _must_stay(cluster, application, slot):
             continue
 
         # An operator's start gives every host a new chance.
@@ -525,6 +528,13 @@ def _with_unhealthy_hosts(slot: Slot, runs: Sequence[RunRecord]) -> Slot:
             assignment = replace(assignment, unhealthy_hosts=(*hosts, run.address))
             slot = replace(slot, assignment=assignment)
     return slot
+
+
+def _must_stay(cluster: Cluster, application: Application, slot: Slot) -> bool:
+    if reason_to_wait(slot):
+        return True
+    bystanders = Bystanders(cluster, application, application.slots)
+    return application.rule.is_colocated and bool(bystanders.of(slot))
 
 
 def _with_progress(

@@ -18,7 +18,7 @@ from supvisors.core.reconciler.model import (
     Slot,
     StayReason,
 )
-from supvisors.core.reconciler.move_after import reason_to_wait
+from supvisors.core.reconciler.move_after import reason_to_wait, wait_end_s
 from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.returns import departure_for, drained_origin
 from supvisors.domain.rules import Distribution, StartingStrategy
@@ -241,15 +241,20 @@ def reason_to_retry_in_place(cluster: Cluster, slot: Slot) -> StayReason | None:
     if reason is None or run is None or run.address not in slot.candidates:
         return None
 
-    # The host is lost, drained or full, its supervisord has died or hangs, or the application has
-    # left it for another reason.
-    if obstacle(cluster, slot, run.address) not in (None, Obstacle.LATE):
+    # A host whose permit has expired is only late at first. The failover must not wait for it.
+    host = cluster.host(run.address)
+    if is_ended_by_host(run) and not host.accepts_starts:
         return None
 
-    # A host whose permit has expired is only late at first. The failover must not wait for it.
-    if is_ended_by_host(run) and not cluster.host(run.address).accepts_starts:
-        return None
-    return reason
+    # Only its agent is down, as during an upgrade. No attempt fails meanwhile, so the time decides.
+    if host.state is HostState.UNREACHABLE and host.drain is None:
+        end_s = wait_end_s(slot)
+        is_home = slot.home is None or run.address in slot.home
+        return reason if is_home and (end_s is None or cluster.now_s < end_s) else None
+
+    # The host is lost, drained or full, its supervisord has died or hangs, or the application has
+    # left it for another reason.
+    return reason if obstacle(cluster, slot, run.address) in (None, Obstacle.LATE) else None
 
 
 def kept_host(cluster: Cluster, slot: Slot, cause: Cause) -> str:

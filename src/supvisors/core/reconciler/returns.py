@@ -38,7 +38,9 @@ def departure_for(application: Application, slot: Slot, cause: Cause) -> Departu
     if run.cause.timestamp == cause.timestamp:
         return run.departure
 
-    is_repeated_job = run.phase is Phase.COMPLETED and run.round < application.record.round
+    # A script with `autorestart = false` may fail because it has already done its work.
+    is_repeated = run.phase is Phase.COMPLETED and run.round < application.record.round
+    is_repeated_job = is_repeated and not slot.is_exit_final
     has_worked = slot.is_ready(run) and not run.is_failing
     if is_repeated_job or (has_worked and run.stop_requested is not None):
         return Departure(run.address, cause.timestamp)

@@ -110,6 +110,34 @@ def is_stopped(slot: Slot) -> bool:
     return slot.run is not None and is_stopped_by_operator(slot, slot.run)
 
 
+def stopped_at(slot: Slot) -> int:
+    """Return the timestamp of the operator's stop that keeps a program down, or 0."""
+    if slot.desired.is_stopped:
+        return slot.desired.stop.timestamp
+    return slot.run.ended_at if slot.run is not None and is_stopped(slot) else 0
+
+
+def has_ended_by_itself(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a program that `autorestart = false` keeps down has exited or cannot start."""
+    if not slot.is_exit_final or run.stop_requested is not None:
+        return False
+
+    # It was interrupted on another host, and a standby that cannot run it is no replacement.
+    if run.phase is Phase.START_FAILED:
+        return slot.worked_on in ("", run.address)
+    return run.phase in (Phase.COMPLETED, Phase.CRASHED)
+
+
+def is_autostart_due(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> bool:
+    """Return whether such a program starts again, because its supervisord or application has."""
+    if slot.rule.start_sequence <= 0 or not has_ended_by_itself(slot, run):
+        return False
+    is_back = has_rebooted(cluster, run) and cluster.host(run.address).accepts_starts
+    return is_back or is_superseded(application, slot, run)
+
+
 def is_operator_stop(run: RunRecord) -> bool:
     """Return whether a run was stopped with `supervisorctl` or by the conflict strategy STOP."""
     cause = run.stop_requested

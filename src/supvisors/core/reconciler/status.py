@@ -20,18 +20,22 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.move_after import wait_end_s
 from supvisors.core.reconciler.moves import is_further_attempt, replacement_status
 from supvisors.core.reconciler.permits import awaited_permit, depends_on_master
 from supvisors.core.reconciler.placement import (
     Obstacle,
     is_removed,
+    kept_host,
     local_host,
     obstacle,
     unreported_start,
 )
 from supvisors.core.reconciler.runs import (
     has_crashed,
+    has_ended_by_itself,
     has_rebooted,
+    is_autostart_due,
     is_final,
     is_lingering,
     is_stopped_by_operator,
@@ -97,7 +101,7 @@ def status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> St
     if run is not None:
         if run.is_active:
             return _active_status(cluster, application, slot, run)
-        if run.phase is Phase.COMPLETED and _is_complete(application, slot, run):
+        if run.phase is Phase.COMPLETED and _is_complete(cluster, application, slot, run):
             return Status(State.READY, Reason.COMPLETED, run.address, run.cause)
         if slot.live_runs:
             return _ending_status(cluster, application, slot, run)
@@ -276,13 +280,13 @@ def _ending_status(
 # --- a slot that is down -------------------------------------------------------------------
 
 
-def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
+def _is_complete(cluster: Cluster, application: Application, slot: Slot, run: RunRecord) -> bool:
     """Return whether a completed run still satisfies its program, because no new start is due."""
     # A job that runs only on request is not repeated by a restart of its application.
     if slot.rule.start_sequence <= 0:
         return is_final(slot, run)
 
-    if is_superseded(application, slot, run):
+    if is_superseded(application, slot, run) or is_autostart_due(cluster, application, slot, run):
         return False
 
     # A start of the application does not repeat an init job or a one-shot program. A manual start
@@ -313,10 +317,10 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     # It has failed, and its failure strategy does not start it again.
     if run is not None and failed is not None:
         is_repaired = failed in _REPAIRED and (slot.rule.is_service or is_retried(slot, run.cause))
-        if not is_repaired:
+        if not is_repaired or has_ended_by_itself(slot, run):
             return Status(State.FAILED, failed, run.address, run.cause)
 
-    delayed = _delayed_status(cluster, slot)
+    delayed = _delayed_status(cluster, slot) or _status_without_agent(cluster, application, slot)
     if delayed is None:
         return None
     return replace(delayed, cause=start_cause(cluster, application, slot))
@@ -391,6 +395,16 @@ def _delayed_status(cluster: Cluster, slot: Slot) -> Status | None:
     if run.phase is Phase.CANCELLED and run.stop_requested is None and not run.is_presumed:
         return _pause(cluster, slot, run, Reason.START_REJECTED, REJECTION_PAUSE_S)
     return None
+
+
+def _status_without_agent(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
+    """Return the status of a failed program that must stay on a host whose agent is down."""
+    run = slot.run
+    if run is None or cluster.host(run.address).state is not HostState.UNREACHABLE:
+        return None
+    if not kept_host(cluster, slot, start_cause(cluster, application, slot)):
+        return None
+    return Status(State.FAILED, Reason.AGENT_DOWN, run.address, deadline_s=wait_end_s(slot))
 
 
 def _silent_host_status(cluster: Cluster, name: str) -> Status | None:

@@ -329,6 +329,7 @@ def _process_frame(hooks: ProcessHooks, digest: str) -> dict[str, Any]:
         "floating_ip": floating_ip_of(config),
         "rules": rules and asdict(rules),
         "can_suspend": can_suspend(config),
+        "has_autorestart": bool(config.autorestart),
     }
 
 

@@ -222,10 +222,15 @@ class HealthTracker:
             error: why a check can never pass, although the process may be healthy.
         """
         program = self._programs.get(namespec)
-        if program.awaited_check and _checked_run(program, execution) is not None:
-            program.awaited_check = awaited
-            program.has_skipped_check = has_skipped
-            program.check_error = error[:ERROR_LENGTH_MAX]
+        run = _checked_run(program, execution)
+        if run is None or not program.awaited_check:
+            return
+
+        program.awaited_check = awaited
+        program.has_skipped_check = has_skipped
+        program.check_error = error[:ERROR_LENGTH_MAX]
+        if not awaited and not run.has_passed_all:
+            self._programs.update(program, has_passed_all=True)
 
     def evidence(self, namespec: str) -> CheckEvidence:
         """Return whether every check has passed since the spawn, or since `begin_test`.
