@@ -99,6 +99,8 @@ def _is_owed(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> b
         final = {ConciliationStrategy.STOP} & conciliations(cluster, slot, run)
         if run.ending is Ending.COMPLETED or (run.ending is Ending.STOPPED_BY_AGENT and final):
             return False
+        if slot.section.is_exit_final and run.has_failed:
+            return False
         if stops_application(slot) and run.has_failed and slot.ready_s(run) > run.end_s:
             return False
     if may_stay_for_good(cluster, slot, at_s):

@@ -285,6 +285,8 @@ class Causes:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
                 if slot.rule.keeps_running:
                     yield self._cause(Kind.REPLACEMENT, boot_s, run)
+            if slot.section.is_exit_final and run.ending is Ending.COMPLETED:
+                yield self._cause(Kind.REPLACEMENT, boot_s, run)
             yield from self._new_release(run)
             yield from self._new_rules(slot, run)
             yield from self._unrecorded_ends(run)

@@ -184,7 +184,7 @@ def _events(cluster: HistoryView, slot: Slot) -> Iterator[Failure]:
     for run in slot.runs:
         if run.ending is Ending.SHUT_DOWN and may_restart(cluster, slot, run.end_s):
             yield Failure(slot, run, min(run.stopping_s, run.end_s), is_loss=True)
-        if run.ending is Ending.CRASHED:
+        if run.ending is Ending.CRASHED and not slot.section.is_exit_final:
             yield Failure(slot, run, run.end_s, is_loss=False)
         if _is_treated_as_crash(cluster, slot, run):
             yield Failure(slot, run, run.stopping_s, is_loss=False)

@@ -56,11 +56,13 @@ class Section:
 
     Attributes:
         is_one_shot: its options are those of a command that runs once, and it has no check.
+        is_exit_final: it also has `autorestart = false`, so that no failure of its own repeats it.
         stop_wait_s: its `stopwaitsecs`, which matters only above `Deadlines.stop_timeout_s`.
     """
 
     name: str
     is_one_shot: bool = False
+    is_exit_final: bool = False
     stop_wait_s: float = 0.0
 
 

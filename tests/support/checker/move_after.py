@@ -68,18 +68,18 @@ def _must_wait(cluster: HistoryView, slot: Slot, last: Run, at_s: float) -> bool
     if wait_s is None:
         return True
     return (
-        _has_worked_there(cluster, slot, last)
+        has_worked_there(cluster, slot, last)
         and _longest_failing_s(cluster, slot, last, at_s) + cluster.deadlines.message_s < wait_s
     )
 
 
-def _has_worked_there(cluster: HistoryView, slot: Slot, last: Run) -> bool:
+def has_worked_there(cluster: HistoryView, slot: Slot, last: Run) -> bool:
     """Return whether a service has certainly worked during the stay that ends with a run."""
     stay = _stay(slot, last)
 
-    # At its first start, it only has to be ready.
+    # At its first start, or without a liveness check, it only has to be ready.
     was_ready = any(cluster.reported_s(run, slot.ready_s(run)) < run.end_s for run in stay)
-    if was_ready and stay[0] is slot.runs[0]:
+    if was_ready and (stay[0] is slot.runs[0] or not slot.rule.liveness):
         return True
     return any(_proven_uptimes(cluster, slot, last))
 
@@ -184,7 +184,29 @@ def may_stay_for_good(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     is_new_home = not was_ready_there and is_new_place(cluster, slot, runs[-1])
     if _only_misses_readiness(runs[-1], at_s) and not is_new_home:
         return True
-    return slot.rule.move_after is None or _is_required_stopped(cluster, slot, at_s, at_s)
+    if slot.rule.move_after is None or _may_have_bystander(cluster, slot, host, at_s):
+        return True
+    return _is_required_stopped(cluster, slot, at_s, at_s)
+
+
+def bystanders(cluster: HistoryView, slot: Slot) -> list[Slot]:
+    """Return the services that the failure of a program must not stop while they work."""
+    if not slot.rule.spares_others or not cluster.is_colocated(slot):
+        return []
+
+    members = cluster.members(slot.application)
+    dependents = {slot.program}
+    for _ in members:
+        dependents |= {e.program for e in members if dependents & {*cluster.required_programs(e)}}
+    return [each for each in members if each.program not in dependents and not each.rule.wait_exit]
+
+
+def _may_have_bystander(cluster: HistoryView, slot: Slot, host: str, at_s: float) -> bool:
+    for other in bystanders(cluster, slot):
+        last = _last_on(other, host, at_s)
+        if last is not None and (last.is_alive(at_s) or last.ending is not Ending.COMPLETED):
+            return True
+    return False
 
 
 def _only_misses_readiness(run: Run, at_s: float) -> bool:
@@ -209,7 +231,7 @@ def may_be_waiting(cluster: HistoryView, slot: Slot, run: Run, at_s: float) -> b
     """Return whether a service that fails at a time may still have to be retried in place."""
     if not slot.rule.single or cluster.strategies(slot, 0.0, at_s).isdisjoint(RESTARTING):
         return False
-    if slot.rule.move_after is None:
+    if slot.rule.move_after is None or _may_have_bystander(cluster, slot, run.host, at_s):
         return True
 
     # The wait is certainly over if the service has done nothing but fail for that long.

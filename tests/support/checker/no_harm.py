@@ -1,8 +1,8 @@
 """Checks the promise that the cluster is never worse than plain Supervisor.
 
 A fault of one program does not interrupt another, unless the rules say that the application depends
-on it. Even then, the cluster tries each other host only once before it leaves the healthy programs
-alone.
+on it and have a `move_after`, or the application has yet to come up on a new host. Even then, the
+cluster tries each other host only once before it leaves the healthy programs alone.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from supvisors.domain.rules import RunningFailureStrategy
 from tests.support.checker.causes import Cause, Causes, Kind
 from tests.support.checker.failures import has_worked, is_new_place, lasting_hangs
 from tests.support.checker.history import Ending, Origin, Run, application_of
+from tests.support.checker.move_after import bystanders, has_worked_there
 from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot
 
@@ -37,6 +38,8 @@ def check_no_harm(cluster: HistoryView, causes: Causes, report: Report) -> None:
             detail = f"{run} was stopped for a fault of {faults[-1][1]}"
             if not any(_may_interrupt(cluster, *fault, at_s) for fault in faults):
                 report.add(Violation(Property.NO_HARM, "interrupted", at_s, detail))
+            elif all(_must_spare(cluster, *fault, slot, run) for fault in faults):
+                report.add(Violation(Property.NO_HARM, "bystander", at_s, detail))
             before_s = left_s.get(run.host, -PEACE_S)
             if at_s < before_s + PEACE_S and not _is_fresh_start(cluster, slot, before_s, at_s):
                 detail += f", although it had already left that host at {before_s:.2f} s"
@@ -49,6 +52,18 @@ def _may_interrupt(cluster: HistoryView, slot: Slot, faulty: Run, at_s: float) -
     if not cluster.is_colocated(slot) or has_worked(cluster, slot, faulty.end_s, at_s):
         return False
     return slot.rule.required or is_new_place(cluster, slot, faulty)
+
+
+def _must_spare(cluster: HistoryView, slot: Slot, faulty: Run, other: Slot, stopped: Run) -> bool:
+    """Return whether a program without a written `move_after` had to leave another one alone."""
+    if other not in bystanders(cluster, slot) or not has_worked_there(cluster, slot, faulty):
+        return False
+
+    # The other one may have been failing too, or the host may have been to blame.
+    at_s = stopped.stopping_s
+    is_sound = not other.failure_count(at_s) and not stopped.crashes_s and not stopped.lapses
+    is_sound |= has_worked(cluster, other, stopped.start_s, at_s) and not stopped.lapses
+    return is_sound and not cluster.timeline.is_disturbed(stopped.host, faulty.start_s, at_s)
 
 
 def _faults_behind(

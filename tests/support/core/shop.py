@@ -17,6 +17,9 @@ HOSTS = ("beta", "gamma", "delta")
 SECTIONS = {
     "ip": ProcessInfo("", "", S.STOPPED, kind=ProgramKind.FLOATING_ADDRESS),
     "redis": ProcessInfo("", "", S.STOPPED, timing=Timing(priority=1)),
+    "script": ProcessInfo(
+        "", "", S.STOPPED, kind=ProgramKind.ONE_SHOT, timing=Timing(has_autorestart=False)
+    ),
     "worker": ProcessInfo("", "", S.STOPPED, timing=Timing(stopwaitsecs=3600)),
 }
 

@@ -250,6 +250,8 @@ class Tap:
                 program=info.program,
                 digest=info.digest,
                 floating_ip=info.floating_ip,
+                kind=info.kind,
+                timing=info.timing,
             )
             for key, info in self.known.items()
         }

@@ -17,7 +17,9 @@ from tests.support.sim.workload import Program, Workload
 
 GROUP: Final = "blog"
 _SERVER: Final = Program(autostart=1.0, autorestart="unexpected")
-_COMMAND: Final = Program(autostart=1.0, exits=True, kind=ProgramKind.ONE_SHOT)
+_COMMAND: Final = Program(
+    autostart=1.0, exits=True, kind=ProgramKind.ONE_SHOT, timing=Timing(has_autorestart=False)
+)
 _BUSY_WORKER: Final = replace(_SERVER, stop_time_s=(60.0, 150.0), timing=Timing(stopwaitsecs=180))
 _CANNOT_START: Final = replace(_SERVER, start_failures=1.0)
 _KEEPS_CRASHING: Final = replace(_SERVER, exits=True, success=0.0)

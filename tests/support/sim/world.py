@@ -193,6 +193,7 @@ class World:
                 ":".join(key): recorded.Section(
                     self.workload.section(key),
                     is_one_shot=program.kind is ProgramKind.ONE_SHOT,
+                    is_exit_final=not program.timing.has_autorestart,
                     stop_wait_s=program.timing.stopwaitsecs,
                 )
                 for key, program in self.workload.programs.items()

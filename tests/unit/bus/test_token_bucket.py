@@ -33,7 +33,7 @@ def test_flooding_peer_is_rate_limited_except_for_its_heartbeats(
     monkeypatch.setattr(token_bucket, "BURST_BYTES", burst)
     codec = Codec()
     session = BusSession("alpha", "1", ["beta"], lambda *_: None)
-    processes = tuple(ProcessInfo("g", f"p{n}", ProcessState.RUNNING) for n in range(3000))
+    processes = tuple(ProcessInfo("g", f"p{n}", ProcessState.RUNNING) for n in range(2500))
     long = codec.encode(RecordEnvelope("1", 1, GroupsReset("beta", "tap", 1, processes)))
     assert len(long) < STREAM_BYTES_MAX
     received = [session.open("beta", long, NOW_MS) for _ in range(burst // len(long) * 2 + 5)]

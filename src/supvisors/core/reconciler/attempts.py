@@ -48,6 +48,7 @@ class Attempt:
         pause_s: the back-off, which counts from the end of the last run.
         is_retry: the program counts as failed until the new run is ready.
         failures: how many consecutive failures on `host` precede it.
+        continues_cycle: it avoids hosts that have failed, and one is left that has not.
     """
 
     cause: Cause
@@ -60,11 +61,7 @@ class Attempt:
     pause_s: float = 0.0
     is_retry: bool = False
     failures: int = 0
-
-    @property
-    def continues_cycle(self) -> bool:
-        """Whether it still avoids hosts that have failed, and does not begin with all of them."""
-        return bool(self.failed_hosts)
+    continues_cycle: bool = False
 
 
 @immutable
@@ -75,6 +72,7 @@ class _HostChoice:
     failed_hosts: tuple[str, ...] = ()
     is_given_up: bool = False
     begins_cycle: bool = False
+    continues_cycle: bool = False
 
 
 def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
@@ -116,6 +114,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         pause_s=0.0 if has_left_home or leaves_after_wait else back_off_s,
         is_retry=back_off_s > 0 or is_still_failing,
         failures=_failures_on(choice.host, run, assignment.unhealthy_hosts),
+        continues_cycle=choice.continues_cycle,
     )
 
 
@@ -146,12 +145,12 @@ def _choose_host(
     if not is_given_up and not kept_host(cluster, slot, cause):
         host = host_for(cluster, application, slot, cause, failed_hosts)
         if host is not None:
-            return _HostChoice(host, failed_hosts)
+            return _HostChoice(host, failed_hosts, continues_cycle=True)
 
         # An untried host is about to report, so the cycle is not over.
         for name in slot.candidates:
             if obstacle(cluster, slot, name, failed_hosts) is Obstacle.LATE:
-                return _HostChoice(None, failed_hosts)
+                return _HostChoice(None, failed_hosts, continues_cycle=True)
 
     # No host is left. A service that had been ready is tried again even with the starting failure
     # strategy STOP, because its start has not failed.

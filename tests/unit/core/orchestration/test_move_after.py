@@ -21,11 +21,12 @@ WEB = "shop:web"
 RULES = """<starting_strategy>CONFIG</starting_strategy>
   <program name="db"><required>true</required></program>
   <program name="web"><required>true</required>{}</program>"""
+LIVENESS = '<liveness tcp="80"/>'
 
 both = pytest.mark.parametrize("failover", ["together", "spread"])
 
 
-def started(failover: str = "together", move_after: int | str | None = None, web: str = "") -> Shop:
+def started(failover: str = "together", move_after: int | str | None = 300, web: str = "") -> Shop:
     """Return a shop whose database and web server have become ready on beta."""
     shop = Shop("db web", RULES.format(web), failover=failover, move_after=move_after).started()
     shop.run_for(1)
@@ -60,7 +61,7 @@ def crash_three_times(shop: Shop) -> None:
 
 @pytest.mark.slow
 @both
-def test_service_leaves_a_faulty_host_after_five_minutes_by_default(failover: str) -> None:
+def test_service_leaves_a_faulty_host_after_its_wait(failover: str) -> None:
     shop = started(failover)
     shop.breaks("web", "beta")
     shop.run_for(295)
@@ -111,13 +112,26 @@ def test_drain_or_loss_of_the_host_ends_the_wait(
 
 
 @both
-@pytest.mark.parametrize(("uptime_s", "hosts"), [(20, ["gamma", "delta"]), (35, ["gamma"])])
-def test_service_waits_on_a_new_host_only_after_its_proof_time(
-    failover: str, uptime_s: int, hosts: list[str]
+@pytest.mark.parametrize(
+    ("check", "has_passed", "hosts"),
+    [("", False, ["gamma"]), (LIVENESS, True, ["gamma"]), (LIVENESS, False, ["gamma", "delta"])],
+)
+def test_service_waits_on_a_new_host_once_it_has_been_ready_and_live_there(
+    failover: str, check: str, has_passed: bool, hosts: list[str]
 ) -> None:
-    shop = started(failover)
+    shop = started(failover, web=check)
     shop.lose("beta")
-    shop.run_for(uptime_s)
+    shop.run_for(2)
+    if has_passed:
+        tap = shop.taps["gamma"]
+        shop.deliver("gamma", tap.health(WEB, HealthState.READY))
+        run = tap.runs.run(WEB)
+        assert run is not None
+        tap.runs.health.record_evidence(WEB, run.execution_id, "")
+        reports = tap.changed_reports()
+        assert reports is not None
+        shop.deliver("gamma", reports)
+
     shop.breaks("web", "gamma")
     shop.run_for(10)
     assert hosts_tried(shop) == ["beta", *hosts]
@@ -282,7 +296,7 @@ def test_warning_shows_the_wait_during_an_attempt_that_hangs() -> None:
 
 
 def test_late_process_that_passes_its_liveness_check_announces_no_move() -> None:
-    shop = started(web='<liveness tcp="80"/>')
+    shop = started(web=LIVENESS)
     shop.deliver("beta", shop.taps["beta"].health(WEB, HealthState.LATE, "timed out"))
     shop.run_for(2)
     assert "shop tries gamma" in shop.why(WEB).slots[0].text

@@ -171,19 +171,20 @@ def test_failures_that_alternate_between_a_job_and_a_service_are_paced() -> None
 
 
 @pytest.mark.parametrize(
-    ("worked_s", "elements", "home"),
+    ("has_worked", "elements", "home"),
     [
-        (10, "", "delta"),
-        (40, "", "gamma"),
-        (10, '<program name="web"><required>false</required></program>', "gamma"),
+        (False, "", "delta"),
+        (True, "", "gamma"),
+        (False, '<program name="web"><required>false</required></program>', "gamma"),
     ],
 )
 def test_failover_passes_a_standby_only_while_a_program_is_on_trial_there(
-    worked_s: int, elements: str, home: str
+    has_worked: bool, elements: str, home: str
 ) -> None:
     shop = Shop("web redis", elements).started()
     shop.lose("beta")
-    shop.run_for(worked_s)
+    if has_worked:
+        shop.run_for(2)
     shop.breaks("web", "gamma")
     shop.run_for(10)
     assert shop.where("shop:redis") == (home,)
