@@ -283,15 +283,18 @@ class Causes:
             elif run.ending is Ending.CRASHED:
                 for update_s in updates_s(self._cluster, run)[:1]:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
-                if slot.rule.keeps_running:
-                    yield self._cause(Kind.REPLACEMENT, boot_s, run)
-            if slot.section.is_exit_final and run.ending is Ending.COMPLETED:
-                yield self._cause(Kind.REPLACEMENT, boot_s, run)
+            yield from self._autostart(slot, run, boot_s)
             yield from self._new_release(run)
             yield from self._new_rules(slot, run)
             yield from self._unrecorded_ends(run)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
+
+    def _autostart(self, slot: Slot, run: Run, boot_s: float) -> Iterator[Cause]:
+        """Yield a cause if the next supervisord of its host starts a program that has exited."""
+        is_crashed_server = run.ending is Ending.CRASHED and slot.rule.keeps_running
+        if is_crashed_server or (run.ending is Ending.COMPLETED and slot.section.is_exit_final):
+            yield self._cause(Kind.REPLACEMENT, boot_s, run)
 
     def _new_release(self, run: Run) -> Iterator[Cause]:
         """Yield a cause if a deployment has changed a completed job or a failed program."""
