@@ -159,22 +159,30 @@ def _describe(
     if rule.move_after is None:
         text = f"{name} moves if its host fails or is drained, but never for a failing program."
     elif rule.is_colocated:
-        text = _describe_colocated(name, programs)
+        text = _describe_colocated(name, programs, one_shots)
     else:
         text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
 
     # A server with `autorestart = false` is a one-shot program too, which may be a surprise.
     if one_shots:
         text += f" An expected exit of {_listed(one_shots, 'or')} counts as a completion."
+    if any(not programs[each].is_restart_explicit for each in one_shots):
+        text += " With autorestart = false, a failure is not retried either."
 
     if rule.move_after is not None and not any(each.liveness for each in programs.values()):
         text += " Hint: give its main program a liveness check, so that a hang moves it too."
     return text
 
 
-def _describe_colocated(name: str, programs: Mapping[str, ProcessRule]) -> str:
+def _describe_colocated(
+    name: str, programs: Mapping[str, ProcessRule], one_shots: list[str]
+) -> str:
     """Return the faults that move a whole application, and the programs that do not move it."""
-    restarted = [key for key, program in programs.items() if program.is_restarted]
+    restarted = [
+        key
+        for key, program in programs.items()
+        if program.is_restarted and (program.is_restart_explicit or key not in one_shots)
+    ]
     required = [key for key in restarted if programs[key].required]
     optional = [key for key in restarted if not programs[key].required]
 
@@ -188,6 +196,13 @@ def _describe_colocated(name: str, programs: Mapping[str, ProcessRule]) -> str:
     if not required:
         faults.append("if none of its programs works")
     text = f"{name} moves {_listed(faults, 'or')}."
+
+    services = [key for key, program in programs.items() if program.is_service]
+    if required and len(services) > 1 and programs[required[0]].spares_others:
+        text += (
+            " Without move_after, it stays while another service works that does not require the "
+            "failing one."
+        )
 
     # If an application's only program fails, none of its programs works, so it does move.
     if optional and len(programs) > 1:

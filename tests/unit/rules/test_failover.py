@@ -77,7 +77,8 @@ def test_summary_names_what_moves_an_application_and_recommends_a_missing_check(
     kinds = dict.fromkeys(("shop:web", "shop:worker", "shop:flower", "a:b"), ProgramKind.SERVER)
     checked = book(in_application(f'{TOGETHER}<program name="web"><liveness tcp="80"/></program>'))
     assert describe_moves(checked, kinds) == [
-        "shop moves if its host fails or if web fails its liveness check. "
+        "shop moves if its host fails or if web fails its liveness check. Without move_after, it "
+        "stays while another service works that does not require the failing one. "
         "flower and worker are restarted in place."
     ]
     kinds["shop:ip"] = ProgramKind.FLOATING_ADDRESS
@@ -85,7 +86,9 @@ def test_summary_names_what_moves_an_application_and_recommends_a_missing_check(
     assert "if ip keeps failing" in unchecked
     assert "liveness check" in unchecked
     kinds["shop:web"] = kinds["shop:warmup"] = ProgramKind.ONE_SHOT
-    assert "exit of warmup counts as a completion" in describe_moves(checked, kinds)[0]
+    (text,) = describe_moves(checked, kinds)
+    assert "exit of warmup counts as a completion. With autorestart = false, a failure" in text
+    assert "flower and worker are restarted in place" in text
 
 
 def test_summary_promises_no_move_for_a_readiness_check() -> None:

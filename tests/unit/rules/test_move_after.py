@@ -43,3 +43,19 @@ def test_invalid_value_is_rejected_with_its_line(value: str) -> None:
 def test_preview_shows_a_changed_value() -> None:
     new = book(shop(f"{FAILOVER}<move_after>never</move_after>"))
     assert "~ application shop: move_after 300 -> never" in changes(book(shop(FAILOVER)), new)
+
+
+@pytest.mark.parametrize(
+    ("element", "change"),
+    [
+        ("<move_after>300</move_after>", "application shop: move_after 300 -> 300 (explicit)"),
+        (CLASSIC, "running_failure_strategy RESTART_PROCESS -> RESTART_PROCESS (explicit)"),
+    ],
+)
+def test_writing_a_default_that_then_acts_differently_is_a_change(
+    element: str, change: str
+) -> None:
+    old = book(shop(FAILOVER))
+    new = book(shop(FAILOVER + element))
+    assert new.digest != old.digest
+    assert any(change in line for line in changes(old, new))

@@ -1,0 +1,55 @@
+"""A host whose agent is stopped is no faulty host, so a failing service waits there as usual."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+import pytest
+
+from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
+from tests.support.sim.faults import Fault
+from tests.support.sim.runs import run_world
+from tests.support.sim.scenarios import Scenario
+
+pytestmark = pytest.mark.slow
+
+SERVICE: Final = ProcessRule(
+    required=True,
+    start_sequence=1,
+    addresses=("beta", "gamma"),
+    running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+    has_failover=True,
+    is_wait_explicit=True,
+)
+
+
+@pytest.mark.parametrize(
+    ("is_colocated", "move_after", "hosts"),
+    [
+        (True, None, ["beta", "beta"]),
+        (True, 15, ["beta", "beta"]),
+        (False, None, ["beta", "beta"]),
+        (False, 300, ["beta", "beta"]),
+        (False, 15, ["beta", "gamma"]),
+    ],
+)
+def test_crashed_service_leaves_only_after_its_wait_and_only_alone(
+    is_colocated: bool, move_after: int | None, hosts: list[str]
+) -> None:
+    rule = replace(SERVICE, move_after=move_after)
+    scenario = Scenario(
+        rules={"shop:db": rule, "shop:web": rule},
+        colocated=("shop",) * is_colocated,
+        faults=(
+            Fault(30.0, "restart agent", ("beta",), 40.0),
+            Fault(35.0, "crash", ("beta", "shop:web")),
+        ),
+    )
+    world = scenario.world()
+    outcome = run_world(world)
+
+    runs = world.history.runs
+    assert [run.host for run in runs if run.program == "shop:db"] == ["beta"]
+    assert [run.host for run in runs if run.program == "shop:web"] == hosts
+    assert not outcome.failures, outcome
