@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from supvisors.core.explain.health import assess_health, group_problems
@@ -12,7 +14,7 @@ from supvisors.core.orchestration.revocations import RECONNECT_WAIT_S
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import HealthLevel, ProcessStatus, Topology
-from tests.support.checker.history import Ending
+from tests.support.checker.history import Action, Ending
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.self_fence import MESH, NATS, STAR, cluster
@@ -82,6 +84,17 @@ def test_a_replaced_copy_that_returns_is_no_conflict(outputs: list[Output]) -> N
     codes = {each.code for each in outputs if isinstance(each, LogEntry)}
     assert "suspended_programs_ended" in codes
     assert "conflict_detected" not in codes
+
+
+def test_a_manual_duplicate_that_returns_does_not_keep_its_host_suspended() -> None:
+    world = shop(MESH, "gamma", Fault(FAULT_S, "cut off", ("beta",), 25.0))
+    (name,) = world.workload.process_rules
+    start = partial(world.operators.issue, "beta", Action.START_HERE, name)
+    world.scheduler.schedule(FAULT_S - 10, start)
+
+    assert hosts_of_runs(world) == ["gamma", "beta"]
+    assert world.history.runs[1].ending is Ending.STOPPED_BY_AGENT
+    assert world.history.runs[1].end_s < FAULT_S + 30
 
 
 def test_a_replaced_copy_does_not_continue_even_if_its_replacement_is_lost() -> None:

@@ -40,9 +40,13 @@ def depends_on_master(cluster: Cluster, run: RunRecord) -> bool:
 
 
 def is_suspended_old_copy(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a host has come back with the suspended copy that a master has replaced."""
+    """Return whether a host has come back with a suspended copy that another one has outlasted.
+
+    That includes a duplicate from `start --here`, or its host would never get a permit again.
+    """
     reported = slot.reported(run)
-    return run.is_replaced and reported is not None and reported.suspended_ns > 0
+    is_duplicate = slot.run is not None and slot.run.address != run.address
+    return (run.is_replaced or is_duplicate) and reported is not None and reported.suspended_ns > 0
 
 
 def must_not_continue(outcome: SlotOutcome, host: str, reported: Run) -> bool:
