@@ -385,7 +385,10 @@ def lacks(name: str, rule: ProcessRule, taps: list[Tap]) -> list[Tap]:
     """Return the hosts that lack a replica of a program that runs elsewhere."""
     group, _, program = name.partition(":")
     known = [(tap, tap.known[group, program]) for tap in taps if (group, program) in tap.known]
-    if rule.single or all(info.state not in _AWAKE for _, info in known):
+
+    # A replica that is only being tried again does not run yet.
+    runs = (tap.runs.run(name) for tap, info in known if info.state in _AWAKE)
+    if rule.single or not any(run is None or run.has_started for run in runs):
         return []
     return [
         tap
