@@ -212,6 +212,30 @@ def test_after_a_shutdown_of_all_hosts_any_majority_starts_the_program() -> None
     assert new.start_s < FAULT_S + 90.0
 
 
+@pytest.mark.parametrize("beta_down_s", [18.0, 20.5])
+def test_a_program_is_not_healthy_between_a_cold_start_and_its_own_start(
+    beta_down_s: float,
+) -> None:
+    """A hook would tell its receiver that the outage is over."""
+    standbys = (
+        Fault(FAULT_S, "shut down", (name,), down_s)
+        for name, down_s in (("alpha", 20.0), ("beta", beta_down_s))
+    )
+    world = shop(MESH, "gamma", Fault(FAULT_S, "shut down", ("gamma",), 90.0), *standbys)
+    levels = set()
+
+    def look() -> None:
+        for agent in filter(None, (host.agent for host in world.hosts.values())):
+            if agent.view.master is not None and len(world.history.runs) == 1:
+                levels.add(assess_health(agent.view).applications["shop"])
+
+    for step in range(600, 900):
+        world.scheduler.schedule(FAULT_S + step / 20, look)
+    assert len(hosts_of_runs(world)) == 2
+    assert levels
+    assert HealthLevel.HEALTHY not in levels
+
+
 def test_a_firewall_that_drops_only_the_acknowledgements_suspends_nothing() -> None:
     world = shop(MESH, "gamma", Fault(FAULT_S, "lose power", ("alpha",), 25.0))
     world.guards.blocked.add("beta")

@@ -128,16 +128,13 @@ def test_service_that_has_never_worked_on_its_host_waits_only_with_never(
     assert history.violations() == violations
 
 
-@pytest.mark.parametrize(("crash_s", "violations"), [(420, set()), (450, {EARLY})])
-def test_service_waits_on_its_next_host_only_after_the_proof_time(
-    crash_s: float, violations: set[str]
-) -> None:
+def test_service_waits_on_its_next_host_once_it_has_been_ready_there() -> None:
     history = sick_alpha(300, 410)
     on_beta = history.history.runs[-1]
-    on_beta.end_s = crash_s
+    on_beta.end_s = 420
     on_beta.ending = Ending.CRASHED
-    history.run(DB, "gamma", crash_s + 5)
-    assert history.violations() == violations
+    history.run(DB, "gamma", 425)
+    assert history.violations() == {EARLY}
 
 
 def test_uptime_between_two_failures_does_not_count_for_the_wait() -> None:

@@ -142,6 +142,12 @@ def _worst(levels: Iterable[HealthLevel]) -> HealthLevel:
 
 def _changing(view: ClusterView) -> Iterator[str]:
     """Yield the applications in which something starts, stops, moves or is not ready yet."""
+    # After a cold start, an application seems stopped until its host reports or is declared lost.
+    is_starting = view.master is not None and view.supvisors.state not in _SETTLED
+    if is_starting and any(each.state is AddressState.UNKNOWN for each in view.addresses):
+        stopped = (each for each in view.applications if each.state is ApplicationState.STOPPED)
+        yield from (each.application_name for each in stopped)
+
     yield from (each.application_name for each in view.applications if each.state in _CHANGING)
     yield from (each.application_name for each in view.health if each.state is HealthState.WAITING)
     for plan in view.plans:
