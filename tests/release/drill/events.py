@@ -19,7 +19,6 @@ from functools import partial
 
 import psutil
 
-from supvisors.core.reconciler.move_after import PROVEN_AFTER_S
 from supvisors.domain.rules import MOVE_AFTER_S
 from tests.release.drill.cluster import RECOVERY_S, DrillCluster, wait_until
 from tests.release.drill.observer import UNIT_CGROUP, copies_on
@@ -193,11 +192,6 @@ def hang(_: DrillCluster, host: Host) -> None:
     with _ending(host, "gunicorn") as pid:
         main = psutil.Process(pid)
         freeze(host, [main, *main.children()])
-
-
-def wait_for_proof_time(_: DrillCluster) -> None:
-    """Let Redis and the worker work on their host. Just after a move, they would have no wait."""
-    pause(PROVEN_AFTER_S)
 
 
 def full_disk(cluster: DrillCluster, host: Host, *, wait_s: int) -> None:
@@ -402,14 +396,11 @@ DEFAULT_EVENTS = {
     "hang": Event(hang, faulty=("gunicorn",)),
     "full-disk": Event(
         partial(full_disk, wait_s=SHORT_WAIT_S),
-        wait_for_proof_time,
         faulty=("celery",),
         move_after_s=SHORT_WAIT_S,
     ),
     # A move would restart the other programs.
-    "redis-outage": Event(
-        redis_outage, wait_for_proof_time, faulty=("redis", "celery"), is_harmless=True
-    ),
+    "redis-outage": Event(redis_outage, faulty=("redis", "celery"), is_harmless=True),
     **{
         name: Event(apply, faulty=(program,), is_harmless=True, must_alert=name in _LASTING)
         for name, apply, program in (
@@ -432,7 +423,7 @@ DEFAULT_EVENTS = {
 #: The further event takes six minutes, and runs only if it is named.
 EVENTS = {
     **DEFAULT_EVENTS,
-    "full-disk-default-wait": Event(
-        partial(full_disk, wait_s=MOVE_AFTER_S), wait_for_proof_time, faulty=("celery",)
+    "full-disk-long-wait": Event(
+        partial(full_disk, wait_s=MOVE_AFTER_S), faulty=("celery",), move_after_s=MOVE_AFTER_S
     ),
 }
