@@ -10,7 +10,9 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
-from supvisors.core.reconciler import move_after, moves, placement
+from supvisors.core.reconciler import moves, placement
+from supvisors.core.reconciler.bystanders import Bystanders
+from supvisors.core.reconciler.model import Slot
 from supvisors.domain.model import Topology
 from supvisors.domain.rules import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.rules import RunningFailureStrategy as Strategy
@@ -383,7 +385,12 @@ PATCHES: Final = {
     "distrusts-a-standby-for-too-long": (
         "no-harm/interrupted",
         SCENARIOS["side-program-fails-a-while-after-a-failover"],
-        (move_after, "PROVEN_AFTER_S", 500),
+        (Slot, "worked_on", ""),
+    ),
+    "moves-a-working-service-for-the-fault-of-another": (
+        "no-harm/bystander",
+        SCENARIOS["failing-service-leaves-a-working-one-alone"],
+        (Bystanders, "_working", []),
     ),
     "never-gives-up-a-sick-host": (
         "availability/down",

@@ -132,7 +132,10 @@ def _init_job(host: str) -> ProcessRule:
     return replace(_pinned(host), required=True, wait_exit=True)
 
 
-_SIDE: Final = replace(_service("*"), has_failover=True, infers_required=True)
+_SIDE: Final = replace(
+    _service("*"), has_failover=True, infers_required=True, is_wait_explicit=True
+)
+_SPARING: Final = replace(_SIDE, move_after=15, is_wait_explicit=False)
 _JOB: Final = Program(exits=True, runtime_s=(1.0, 1.0))
 _LONG_JOB: Final = Program(exits=True, runtime_s=(50.0, 50.0))
 _SLOW_TO_STOP: Final = Program(stop_time_s=(8.0, 8.0))
@@ -372,6 +375,11 @@ SCENARIOS: Final = {
             Fault(30.0, "cannot start", ("shop:web", "alpha"), NEVER),
             Fault(30.0, "cannot start", ("shop:web", "beta"), 90.0),
         ),
+    ),
+    "failing-service-leaves-a-working-one-alone": Scenario(
+        rules={"shop:web": replace(_SPARING, required=True), "shop:store": _SPARING},
+        colocated=("shop",),
+        faults=(Fault(30.0, "cannot start", ("shop:web", "alpha"), 90.0),),
     ),
     "side-program-fails-a-while-after-a-failover": Scenario(
         rules={"shop:web": _SIDE, "shop:worker": _SIDE},
