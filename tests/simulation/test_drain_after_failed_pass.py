@@ -24,6 +24,7 @@ def test_drain_moves_an_application_to_a_host_that_has_failed_earlier(sick_s: fl
         start_sequence=1,
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
         has_failover=True,
+        is_wait_explicit=True,
     )
     world = Scenario(
         hosts=2,

@@ -63,7 +63,8 @@ def _must_spare(cluster: HistoryView, slot: Slot, faulty: Run, other: Slot, stop
     at_s = stopped.stopping_s
     is_sound = not other.failure_count(at_s) and not stopped.crashes_s and not stopped.lapses
     is_sound |= has_worked(cluster, other, stopped.start_s, at_s) and not stopped.lapses
-    return is_sound and not cluster.timeline.is_disturbed(stopped.host, faulty.start_s, at_s)
+    failed_s = min(faulty.end_s, at_s)
+    return is_sound and not cluster.timeline.is_disturbed(stopped.host, failed_s, at_s)
 
 
 def _faults_behind(
