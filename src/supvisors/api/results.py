@@ -754,11 +754,16 @@ class FindingBody(TypedDict):
 
 
 class CheckBody(TypedDict):
-    """The result of `supvisors check` on a host. `ok` is false if it found an error."""
+    """The result of `supvisors check` on a host. `ok` is false if it found an error.
+
+    `start_errors` has the errors with which supervisord or its agent would not start again. A host
+    with version 3.0.0b3 omits it.
+    """
 
     file: str
     ok: bool
     findings: list[FindingBody]
+    start_errors: NotRequired[list[str]]
 
 
 class RulesBody(TypedDict):
@@ -805,6 +810,7 @@ class RereadBody(TypedDict):
     files no longer define. `one_shots` are all in the files whose options suggest that they exit.
     `changed_options` has, by program and option, a phrase such as `releases/1 -> releases/2`. It
     shows values as they are written, and omits the parts that may hold a secret.
+    `edited_out` are those of `removed` whose files still exist.
     """
 
     added: list[str]
@@ -825,6 +831,7 @@ class RereadBody(TypedDict):
     within: int
     defects: dict[str, str]
     changed_options: dict[str, dict[str, str]]
+    edited_out: NotRequired[list[str]]
 
 
 class PreviewBody(TypedDict):

@@ -154,7 +154,7 @@ class CommandMethods:
 
     def restart(self) -> None:
         """Stop all applications in stop order, then restart every supervisord."""
-        self._call("restart")
+        self._call("restart", is_slow=True)
 
     def shutdown(self) -> None:
         """Stop all applications in stop order, then shut down every supervisord."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import json
 from pathlib import Path
 from typing import NoReturn
 
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 from supvisors import __version__
 from supvisors.agent.supervisord.maintenance import HostMaintenance, versions
 from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
+from tests.support.cli.harness import BASE, write
 from tests.support.disks import hanging
 
 HELLO = HelloFrame(3, "boot", 1, "alpha", "", {}, {})
@@ -62,3 +64,21 @@ def test_check_runs_in_the_start_directory_unless_it_has_been_removed(tmp_path: 
     conf.write_text("[supervisord]\nloglevel = mistyped\n")
     assert "mistyped" in check(Path(conf.name), tmp_path).result
     assert "mistyped" in check(conf, tmp_path / "removed").result
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "prevents_start"),
+    [
+        ("stdout_logfile = /missing/web.log", True),
+        ("[supvisors]\ntick_period = often", True),
+        ("failover = together\nmove_after = soon", False),
+    ],
+)
+def test_check_names_the_errors_that_prevent_a_start(
+    tmp_path: Path, text: str, prevents_start: bool
+) -> None:
+    conf = write(tmp_path, f"{BASE}[program:web]\ncommand = true\n{text}\n")
+    found = json.loads(check(conf, tmp_path).result)
+    assert not found["ok"]
+    assert bool(found["start_errors"]) is prevents_start, found

@@ -83,9 +83,9 @@ class LocalActions:
             self._renew_guards(float(call.argument))
         arguments = _arguments(call)
 
-        def do(name: str) -> Awaitable[DoneFrame]:
-            # The queries that follow a maintenance action have no arguments and no deadline.
-            return self._supervisord.do(name, **(arguments if name == call.action else {}))
+        def do(name: str, **own: object) -> Awaitable[DoneFrame]:
+            # The queries that follow a maintenance action have their own arguments and no deadline.
+            return self._supervisord.do(name, **(arguments if name == call.action else own))
 
         is_maintenance = call.action in get_args(MaintenanceAction)
         try:

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import importlib.util
 import json
+import os
 import re
 import sys
 from collections.abc import Awaitable, Callable
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+import psutil
 
 from supvisors import __version__
 from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
@@ -70,7 +72,7 @@ class HostMaintenance:
                 self._check = asyncio.create_task(
                     _check(self._hello.conf, self._hello.classic.directory)
                 )
-            return await self._check
+            return await self._with_supervisords_errors(await self._check, do)
 
         if action != "reread":
             return await do(action)
@@ -80,12 +82,31 @@ class HostMaintenance:
         except TapError as error:  # it loads nothing, so there is no uncertain outcome to report
             return _failed(f"it cannot reread its files: {error}")
 
+    async def _with_supervisords_errors(self, checked: DoneFrame, do: CallPlugin) -> DoneFrame:
+        """Let supervisord itself find the `start_errors`, if this agent runs as another user.
+
+        That user may be unable to read the files, or to see the log directories.
+        """
+        if checked.fault or not _has_other_user(self._hello.supervisord_pid):
+            return checked
+
+        done = await do("reread", argument="preview")
+        errors = [done.text] if done.fault else []
+        return _result({**json.loads(checked.result), "start_errors": errors})
+
     async def _reread(self, do: CallPlugin) -> DoneFrame:
         done = await do("reread")
         if done.fault:
             return done
 
         read = json.loads(done.result)
+        if damaged := read.get("damaged"):  # the plugin of 3.0.0b3 does not report it
+            hint = (
+                "copy the file again, and check that the disk is not full. To remove its "
+                "programs, delete the file"
+            )
+            return DoneFrame(0, "CANT_REREAD", f"{damaged[0]}. Hint: {hint}")
+
         written = msgspec.json.decode(read["rules"], type=GroupSections)
         unread = msgspec.convert(read["unread"], list[UnreadOption])
         checks = msgspec.convert(read["checks"], GroupSections)
@@ -133,6 +154,14 @@ class HostMaintenance:
         return msgspec.convert(
             {**read, "notes": notes, "rules": rules, "within": within_s}, RereadBody
         )
+
+
+def _has_other_user(pid: int) -> bool:
+    """Return whether this process lacks root, and another user runs the process `pid`."""
+    try:
+        return os.geteuid() not in (0, psutil.Process(pid).uids().effective)
+    except psutil.Error:  # /proc hides the processes of other users
+        return os.geteuid() != 0
 
 
 async def _release_defects(do: CallPlugin) -> DoneFrame:
@@ -203,7 +232,8 @@ async def _check(conf: str, directory: str) -> DoneFrame:
     try:
         report = json.loads(out)
         findings = [_finding(each) for each in report["findings"]]
-        return _result(CheckBody(file=conf, ok=report["ok"], findings=findings))
+        fatal = [_finding(each)["text"] for each in report["findings"] if each["prevents_start"]]
+        return _result(CheckBody(file=conf, ok=report["ok"], findings=findings, start_errors=fatal))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
         stderr_tail = " ".join(errors.decode(errors="replace").split())[-_STDERR_LENGTH_MAX:]
         return _failed(f"the configuration check failed ({stderr_tail}). Hint: {hint}")

@@ -151,6 +151,7 @@ def findings_as_json(findings: Sequence[Finding]) -> list[dict[str, object]]:
             "problem": concealed(finding.problem.problem),
             "hint": concealed(finding.problem.hint),
             "section": finding.problem.section,
+            "prevents_start": finding.prevents_start,
         }
         for finding in findings
     ]

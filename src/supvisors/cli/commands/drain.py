@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
+from supvisors.cli.remote.boot_check import warn_if_unbootable
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import address_argument, json_option, no_wait_option
 from supvisors.cli.remote.planned_move import confirm_move, print_new_hosts
@@ -38,7 +39,8 @@ def drain(
     A program that cannot start on any other host returns. The command then exits with status 1
     too, and the host must not be switched off.
 
-    It warns if self-fenced applications would stop once the drained hosts are switched off.
+    It warns if self-fenced applications would stop once the drained hosts are switched off, or if
+    an error in the host's configuration would keep it from starting again.
 
     If a program would start on an outdated or unfit host, the command asks for confirmation.
     Without a terminal it then fails, unless you pass --yes.
@@ -47,6 +49,7 @@ def drain(
     restart.
     """
     agent = server.connect(conf)
+    warn_if_unbootable(agent, address)
     planned = confirm_move(agent, lambda: agent.plan_drain(address), yes=yes)
     with_progress(agent, lambda: agent.drain(address, wait=not no_wait), f"drain of {address}")
     if planned and not (no_wait or as_json):

@@ -17,7 +17,11 @@ from supvisors.client.supervisord import AgentClient
 @json_option
 @conf_option
 def restart(yes: bool = False, as_json: bool = False, conf: str | None = None) -> None:
-    """Stop all programs in order, then restart supervisord on every host."""
+    """Stop all programs in order, then restart supervisord on every host.
+
+    Each host first checks its configuration. If its supervisord or its agent would not start again,
+    nothing stops, and the command exits with status 1.
+    """
     _restart_or_shut_down(AgentClient.restart, "restarted", yes, as_json, conf)
 
 
@@ -41,7 +45,7 @@ def _restart_or_shut_down(
         names = [body["address_name"] for body in agent.get_all_addresses_info()]
         hosts = ", ".join(names)
         ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
-    with waiting_for("the master to accept the command"):
+    with waiting_for("the cluster to accept the command"):
         method(agent)
     text = f"all hosts are being {participle}. Hint: see 'supvisors status'"
     print_result(method.__name__, True, text, as_json)

@@ -64,10 +64,16 @@ class Severity(StrEnum):
 
 @dataclass(frozen=True)
 class Finding:
-    """One error, warning or note about a configuration."""
+    """One error, warning or note about a configuration.
+
+    Attributes:
+        prevents_start: supervisord or its agent would not start. Other errors affect only one
+            application, one health check or the HTTP server.
+    """
 
     severity: Severity
     problem: ConfigProblem
+    prevents_start: bool = False
 
 
 @dataclass(frozen=True)
@@ -98,6 +104,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
     """Check a configuration, and return its errors, warnings and notes, in that order."""
     faults = [problem for error in reading.errors for problem in as_problems(error, reading)]
     warnings = [*_supervisor_warnings(reading), *_unreadable_files(reading)]
+    lesser_faults: list[ConfigProblem] = []
     infos: list[ConfigProblem] = []
     settings = None
     gaps: list[FailoverGap] = []
@@ -107,13 +114,16 @@ def examine(reading: ParsedConf) -> ConfFindings:
         faults += [
             new for new in _plugin_faults(reading) if (new.section, new.option) not in reported
         ]
-        warnings += [*_plugin_warnings(reading), *_servers_without_password(reading)]
-        warnings += _misspelt_sections(reading)
-        infos += _custom_agent_program_note(reading)
+        warnings += [
+            *_plugin_warnings(reading),
+            *_servers_without_password(reading),
+            *_misspelt_sections(reading),
+        ]
         section = examine_section(reading)
-        infos += _missing_keys_note(reading) if section.lacks_keys else ()
         settings = section.settings
         infos += [
+            *_custom_agent_program_note(reading),
+            *(_missing_keys_note(reading) if section.lacks_keys else ()),
             *_large_cluster_note(reading, settings),
             *_witness_note(reading, settings),
         ]
@@ -125,7 +135,8 @@ def examine(reading: ParsedConf) -> ConfFindings:
             reading, section.event_port, settings.local if settings and has_peers else None
         )
         http_faults, http_warnings = check_http_server(reading, settings)
-        faults += [*section.faults, *section_check_errors(reading), *port_faults, *http_faults]
+        faults += [*section.faults, *port_faults]
+        lesser_faults += [*section.rule_faults, *section_check_errors(reading), *http_faults]
         warnings += [
             *section.warnings,
             *port_warnings,
@@ -138,7 +149,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
     if reading.parser is not None:
         faults += start_faults(reading, interpreter.interpreter)
     return ConfFindings(
-        _findings(reading, faults, warnings, [*infos, *(gap.note for gap in gaps)]),
+        _findings(reading, faults, lesser_faults, warnings, [*infos, *(gap.note for gap in gaps)]),
         settings,
         interpreter.outcome,
         tuple(gaps),
@@ -168,17 +179,22 @@ def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) 
 def _findings(
     reading: ParsedConf,
     faults: Sequence[ConfigProblem],
+    lesser_faults: Sequence[ConfigProblem],
     warnings: Sequence[ConfigProblem],
     infos: Sequence[ConfigProblem],
 ) -> tuple[Finding, ...]:
     """Return the problems by severity, each under the name that its option has in the file."""
     by_severity = {
-        Severity.ERROR: faults,
+        Severity.ERROR: [*faults, *lesser_faults],
         Severity.WARNING: [problem for problem in warnings if not problem.is_note],
         Severity.INFO: [*(problem for problem in warnings if problem.is_note), *infos],
     }
     return tuple(
-        Finding(severity, as_written(problem, reading.collected.options, reading.classic))
+        Finding(
+            severity,
+            as_written(problem, reading.collected.options, reading.classic),
+            prevents_start=problem in faults,
+        )
         for severity, problems in by_severity.items()
         for problem in problems
     )

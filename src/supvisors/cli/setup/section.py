@@ -65,6 +65,7 @@ class SectionFindings:
         event_port: None if that option is invalid.
         lacks_keys: the agents communicate without keys.
         rules: None if there is no rules file, or if it is invalid.
+        rule_faults: the errors in rules that the agent can start without. They are not in `faults`.
     """
 
     settings: Settings | None
@@ -73,6 +74,7 @@ class SectionFindings:
     warnings: tuple[ConfigProblem, ...]
     lacks_keys: bool = False
     rules: ClusterRules | None = None
+    rule_faults: tuple[ConfigProblem, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +121,7 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
     faults += too_many_addresses(count, limit, where, has_keys=has_keys, uses_nats=uses_nats)
     faults += nats_problems(usable, where) if uses_nats else ()
     faults += _unreachable_quorum(reading, usable)
+    needs_rules = usable.has_rules_files and stored_rules(usable.state_dir, NO_SECTIONS) is None
     return SectionFindings(
         settings,
         None if "event_port" in invalid else usable.event_port,
@@ -127,7 +130,7 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
             *log_faults,
             *state_dir.faults,
             *_other_owner(reading, usable),
-            *rules_findings.faults,
+            *(rules_findings.faults if needs_rules else ()),
         ),
         (
             *warnings,
@@ -138,6 +141,7 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
         ),
         count > 1 and not has_keys and not uses_nats,
         rules_findings.rules,
+        () if needs_rules else rules_findings.faults,
     )
 
 

@@ -12,6 +12,7 @@ from supvisors.agent.handlers import (
     CommandRejectedError,
     Deferred,
     Strategies,
+    Survey,
     perform,
 )
 from supvisors.core.protocol.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
@@ -149,7 +150,6 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
             master_request("conciliate", strategy="SENICIDE", wait=False),
         ),
         (CONFLICT, "conciliate", [4], master_request("conciliate", strategy="RESTART", wait=False)),
-        (CONTEXT, "restart", [], master_request("restart", wait=False)),
         (CONTEXT, "shutdown", [], master_request("shutdown", wait=False)),
         (CONTEXT, "drain", ["beta", True], master_request("drain", "beta")),
         (
@@ -375,7 +375,7 @@ def test_command_that_starts_processes_is_rejected_without_a_quorum(
         assert_mentions(text, "no quorum", "1 of 2")
         assert "bring the missing hosts back" in text
     else:
-        assert isinstance(perform(context, name, params), Deferred)
+        assert isinstance(perform(context, name, params), Survey if name == "restart" else Deferred)
 
 
 @pytest.mark.parametrize("context", [NO_MASTER, NO_QUORUM, ENDING])
