@@ -83,6 +83,7 @@ class ProcessGroupConfig:
     # The plugin adds this attribute.
     supvisors_sections: tuple[Section, ...]
     supvisors_digest: str
+    supvisors_files: frozenset[str]
     def __init__(
         self, options: ServerOptions, name: str, priority: int, process_configs: list[ProcessConfig]
     ) -> None: ...
@@ -147,6 +148,7 @@ class ServerOptions(Options):
     supvisors_check_sections: Mapping[str, tuple[Section, ...]]
     supvisors_unread_options: list[UnreadOption]
     supvisors_option_names: dict[str, str]
+    supvisors_files: dict[str, str]
     def __init__(self) -> None: ...
     def read_config(self, fp: str | IO[str]) -> _SupervisordSection: ...
     def process_groups_from_parser(

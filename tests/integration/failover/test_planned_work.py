@@ -146,3 +146,35 @@ def test_a_failed_drain_returns_and_a_move_accepts_a_smaller_standby(hosts: Host
     assert "shop:worker1 would not run afterwards" in hosts.run("move", "shop", "beta")
     assert hosts.hosts_of("shop:web") == hosts.hosts_of("shop:worker0") == ["beta"]
     assert hosts.hosts_of("shop:worker1") == []
+
+
+def test_damaged_files_stop_a_restart_and_an_update_before_they_begin(hosts: Hosts) -> None:
+    include = "[include]\nfiles = *.ini\n"
+    directories = {name: host.conf.parent for name, host in hosts.cluster.by_name.items()}
+
+    # A clean-up has removed a log directory.
+    hosts.write(shop() + program("mail", options="stdout_logfile = %(here)s/logs/mail"), "beta")
+    refusal = hosts.run("cluster", "restart", "--yes", status=1)
+    assert_mentions(refusal, "nothing was restarted", "On beta", "logs")
+    assert_mentions(hosts.run("drain", "beta"), "beta would not start again", "logs")
+
+    # The copies to both standbys were cut short.
+    hosts.write(shop(program("web", "v2")))
+    hosts.write("", "beta", "gamma")
+    assert_mentions(hosts.run(*UPDATE, status=1), "no standby left", "beta, gamma")
+
+    # The sections move to an included file, beside one that has always been empty.
+    hosts.write(include)
+    for directory in directories.values():
+        (directory / "shop.ini").write_text(shop())
+        (directory / "unused.ini").touch()
+    hosts.run(*UPDATE)
+
+    (directories["beta"] / "shop.ini").write_text("")
+    assert_mentions(hosts.run(*UPDATE, status=1), "shop.ini is empty", "delete the file")
+    assert hosts.starts() == ["web v1 alpha"]
+
+    (directories["alpha"] / "shop.ini").write_text(shop(program("web", "v2")))
+    for standby in ("beta", "gamma"):
+        (directories[standby] / "shop.ini").unlink()
+    assert "removed: shop" in hosts.run(*UPDATE)

@@ -28,7 +28,7 @@ AFTER = """
 programs = web, unchanged, added
 failover = together
 addresses = alpha
-floating_address = 192.0.2.1/24
+floating_address = 198.51.100.1/24
 [program:web]
 command = sleep 1000
 directory = %(here)s/release

@@ -187,6 +187,7 @@ class _Options:
     supvisors_sections: dict[str, object] = field(default_factory=dict)
     supvisors_check_sections: dict[str, object] = field(default_factory=dict)
     supvisors_checks: dict[str, object] = field(default_factory=dict)
+    supvisors_files: dict[str, str] = field(default_factory=dict)
     supvisors_option_names: tuple[str, ...] = ()
     supvisors_unread_options: tuple[object, ...] = ()
 

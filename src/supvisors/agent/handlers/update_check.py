@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
@@ -12,6 +13,7 @@ from supvisors.core.explain.predicted_update import PlannedUpdate
 from supvisors.core.explain.standbys import DEFECT_TEXTS
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.domain.model import application_of
+from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import wait_exit_missing
 from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import MISSING_FILES, Defect, ProgramKind
@@ -57,6 +59,7 @@ class UpdateCheck:
         outcome = try_update(self._context.snapshot, self._planned_update())
         refusals = [*self._mixed_changes(), *outcome.problems, *self._disabled_programs()]
         refusals += self._unclear_requirements()
+        refusals += self._lost_standbys()
 
         starts = {
             (each.namespec, each.address) for each in outcome.commands if each.action == "start"
@@ -122,6 +125,40 @@ class UpdateCheck:
                 continue
             if self._rule(namespec).needs_wait_exit(ProgramKind.ONE_SHOT):
                 yield str(wait_exit_missing(namespec))
+
+    def _lost_standbys(self) -> Iterator[str]:
+        """Yield a refusal for each release that one host gets, while all its standbys lose it.
+
+        That is the result of copies that were cut short. An operator who only removes the standbys,
+        deletes their files or excludes them in the rules has shown that it is intended.
+        """
+        keepers: defaultdict[str, set[str]] = defaultdict(set)
+        for each in self._context.view.infos:
+            keepers[each.info.group].add(each.address)
+
+        edited: defaultdict[str, list[str]] = defaultdict(list)
+        for host, body in self._bodies.items():
+            for group in body["added"]:
+                keepers[group].add(host)
+            for group in body["removed"]:
+                keepers[group].discard(host)
+            for group in body.get("edited_out", ()):
+                edited[group].append(host)
+
+        for host, body in self._bodies.items():
+            for group in body["changed"]:
+                if keepers[group] != {host} or not self._rules.application(group).failover:
+                    continue
+
+                rules = [self._rule(n) for n in body["restarts"] if application_of(n) == group]
+                lost = [n for n in edited[group] if any(r.single and r.lists(n, ()) for r in rules)]
+                if lost:
+                    yield (
+                        f"{group} would have no standby left, because {host} has a new release of "
+                        f"it, and the files on {first_names(lost, 5)} no longer define it. Hint: "
+                        "copy the files again, and check that the disks are not full. To run it on "
+                        f"one host, set 'addresses = {host}'"
+                    )
 
     # --- programs that would not start again -----------------------------------------------
 

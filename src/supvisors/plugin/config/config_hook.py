@@ -34,6 +34,7 @@ from supvisors.plugin.config.rule_sections import (
     check_sections_of,
     sections_of,
 )
+from supvisors.plugin.config.source_files import attach_files
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.run_directory import (
     CONTROL_SOCKET_NAME,
@@ -473,6 +474,7 @@ def _read_rule_options(
                 options.supvisors_option_names |= dict.fromkeys(parser.options(header), header)
 
     attach_digests(options, groups)
+    attach_files(options, parser, groups)
 
 
 def _final_uid(options: ServerOptions) -> int:
@@ -491,8 +493,8 @@ def install(guard: Guard) -> None:
     groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
     `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, those of the
     checks in `supvisors_checks`, the `GroupSections` in `supvisors_sections`, those with only the
-    health checks in `supvisors_check_sections`, and each `UnreadOption` in
-    `supvisors_unread_options`.
+    health checks in `supvisors_check_sections`, each `UnreadOption` in
+    `supvisors_unread_options`, and the state of each file in `supvisors_files`.
     """
     original = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):

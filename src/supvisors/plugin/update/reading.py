@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,6 +18,7 @@ from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.config.definitions import DIGEST_LENGTH, digest_of, is_same
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.config.rule_sections import check_commands_of, check_sections_of, sections_of
+from supvisors.plugin.config.source_files import files_of
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
@@ -81,7 +82,17 @@ def read_files(supervisord: Supervisor, runs: RunControl, *, is_preview: bool = 
         if not is_same(loaded.get(name), configs.get(name))
     ]
 
+    # The operator may have renamed a file, or moved a section to another one.
+    for name in loaded.keys() - {each.name for each in found}:
+        loaded[name].supvisors_files = files_of(configs[name])
+
     facts = {
+        "edited_out": [
+            each.name
+            for each in found
+            if each.new is None and files_of(each.old) <= options.supvisors_files.keys()
+        ],
+        "damaged": list(_damaged_files(options.supvisors_files, found)),
         "rules": json.dumps(options.supvisors_sections),
         "checks": options.supvisors_check_sections,
         "option_names": options.supvisors_option_names,
@@ -103,6 +114,20 @@ def read_files(supervisord: Supervisor, runs: RunControl, *, is_preview: bool = 
     digests = sorted((name, digest_of(group)) for name, group in configs.items())
     digest = hashlib.sha256(ascii(digests).encode()).hexdigest()[:DIGEST_LENGTH]
     return Reading(configs, [each for each in found if not each.has_agent], digest, facts)
+
+
+def _damaged_files(files: Mapping[str, str], changes: Iterable[GroupChange]) -> Iterator[str]:
+    """Describe each file that has lost its content, and so would change or remove a loaded group.
+
+    A file that was always empty defines no group, and one with only comments was edited on purpose.
+    """
+    groups: dict[str, list[str]] = {}
+    for change in changes:
+        for path in filter(files.get, files_of(change.old)):
+            groups.setdefault(path, []).append(change.name)
+
+    for path, names in sorted(groups.items()):
+        yield f"{path} {files[path]}, but it defined {', '.join(sorted(names)[:3])}"
 
 
 def _commands_in_use(supervisord: Supervisor) -> set[str]:
