@@ -19,6 +19,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_interface
+from typing import Any
 
 LIFETIME_S = 3
 _RENEWAL_S = 1
@@ -53,6 +54,7 @@ def main() -> None:
         sys.exit(_USAGE)
     try:
         address = _parse(arguments[0])
+        _check_not_a_host(address)
         _hold(address, arguments[1] if arguments[1:] else _default_interface(address))
         return
     except AddressError as error:
@@ -77,8 +79,32 @@ def _parse(text: str) -> _Address:
     return address
 
 
+def _check_not_a_host(address: _Address) -> None:
+    """Raise `AddressError` if the cluster reaches one of its hosts at this address.
+
+    An update rejects such an address, but a reboot or `supervisorctl update` loads it anyway. Names
+    are not resolved, because a failover must not wait for DNS.
+    """
+    try:
+        roster = _state_file("roster")
+        owners = [e["name"] for e in roster if e["host"] == str(address) and not e.get("removed")]
+    except (OSError, LookupError, TypeError, ValueError):
+        return
+    if owners:
+        cause = f"it is the address of the host {owners[0]}"
+        raise AddressError(cause, "choose an address that no host has permanently or by DHCP")
+
+
+def _state_file(name: str) -> Any:
+    """Return the records in one of the agent's files; see `storage/record_file.py`."""
+    with open(f"{os.environ['SUPVISORS_STATE_DIR']}/{name}.json", "rb") as file:
+        return json.load(file)[name]
+
+
 def _default_interface(address: _Address) -> str:
-    found = {socket.if_indextoname(i) for i, each, _ in _configured() if address in each.network}
+    found = {
+        socket.if_indextoname(i) for i, each, _ in configured_addresses() if address in each.network
+    }
     if len(found) != 1:
         cause = f"it is in the subnet of {' and '.join(sorted(found)) or 'no interface'}"
         raise AddressError(cause, "correct the address, or name the interface after it")
@@ -172,8 +198,7 @@ def _is_application_paused() -> bool:
     """
     try:
         namespec = "{SUPERVISOR_GROUP_NAME}:{SUPERVISOR_PROCESS_NAME}".format_map(os.environ)
-        with open(f"{os.environ['SUPVISORS_STATE_DIR']}/instructions.json", "rb") as file:
-            programs = json.load(file)["instructions"][0]["programs"]
+        programs = _state_file("instructions")[0]["programs"]
         return any(each["namespec"] == namespec and each.get("is_paused") for each in programs)
     except (OSError, LookupError, TypeError, ValueError):
         return False
@@ -192,7 +217,7 @@ def _notify() -> None:
 
 def _check(address: _Address) -> None:
     """Raise `AddressError` if the address belongs to the host, or is reserved in its subnet."""
-    for owner, each, is_floating in _configured():
+    for owner, each, is_floating in configured_addresses():
         if each.ip == address and not is_floating:
             cause = f"it is already configured on {socket.if_indextoname(owner)} of this host"
             raise AddressError(cause, "choose an address that no host has permanently or by DHCP")
@@ -207,7 +232,7 @@ def _has_carrier(index: int) -> bool:
 
 
 def _is_held(address: _Address, index: int) -> bool:
-    return (index, ip_interface(address.packed), True) in _configured()
+    return (index, ip_interface(address.packed), True) in configured_addresses()
 
 
 def _announce(address: _Address, index: int, link: socket.socket) -> None:
@@ -227,7 +252,7 @@ def _announce(address: _Address, index: int, link: socket.socket) -> None:
         icmp.sendto(advertisement, ("ff02::1", 0, 0, index))
 
 
-def _configured() -> Iterator[tuple[int, IPv4Interface | IPv6Interface, bool]]:
+def configured_addresses() -> Iterator[tuple[int, IPv4Interface | IPv6Interface, bool]]:
     """Yield the interface index of each address of this host, the address, and if it floats."""
     for message in _netlink(_RTM_GETADDR, _DUMP, bytes(8)):
         family, prefix, index = struct.unpack_from("BB2xI", message)

@@ -129,7 +129,8 @@ ALLOWED = {
     "api.results": _allow(standard=PURE),
     "api.table": _allow("api.results api.roles", standard=PURE),
     "api": _allow("domain.notice wire", "msgspec", PURE),
-    "daemon": _allow("api config domain.notice files text supervision", "psutil"),
+    "floating_ip": _allow(),
+    "daemon": _allow("api config domain.notice files floating_ip text supervision", "psutil"),
     "keys": _allow("files text supervision daemon", "zmq"),
     "storage": _allow(
         "api config core.plausibility core.protocol keys domain files formats text supervision "
@@ -161,10 +162,9 @@ ALLOWED = {
     ),
     "supervisorctl": _allow("api.table files text", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
-    "floating_ip": _allow(),
     "agent": _allow(
         "api bus config core journal keys domain publisher rules "
-        "files formats text supervision storage daemon wire",
+        "files floating_ip formats text supervision storage daemon wire",
         "msgspec psutil zmq",
     ),
     "client": _allow("api domain files text supervision utils wire", "supervisor zmq"),

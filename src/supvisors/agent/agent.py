@@ -229,9 +229,7 @@ class Agent:
             self._watch,
             self.handle,
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
-            HostMaintenance(
-                hello, self._rules.describe_starts, is_member=settings.is_member
-            ).perform,
+            HostMaintenance(hello, self._rules.describe_starts, lambda: config.settings).perform,
             lambda count: check_director(config.settings, peers.engine.host_keys(), count, log),
             partial(renew_guards, os.path.dirname(hello.pid_table_path), hello.boot),
             log,

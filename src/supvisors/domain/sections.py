@@ -38,6 +38,7 @@ _BARE_URL: Final = re.compile(r"(?i)https?://")
 HIDDEN_TEXT: Final = "__hidden__"
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"
+ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
 
 
 def check_arguments(value: str) -> list[str]:

@@ -119,7 +119,7 @@ def parse_files(
     # Imported here, so that an agent without rules does not load the XML parser.
     from supvisors.rules import reader, rule_set
     from supvisors.rules.resolve import check_references, resolve
-    from supvisors.rules.sections import application_element, without_overridden
+    from supvisors.rules.sections import application_element, floating_addresses, without_overridden
 
     name = ", ".join(files)
     diagnostics = Diagnostics(name)
@@ -148,7 +148,9 @@ def parse_files(
         raise ConfigError(in_file_order(problems), tuple(diagnostics.warnings))
     if settings is not None:
         rules = replace(rules, auto_fence_s=auto_s(settings))
-    return replace(rules, text=combined.text, overridden=overridden), tuple(diagnostics.warnings)
+    floating = tuple(floating_addresses(sections))
+    rules = replace(rules, text=combined.text, overridden=overridden, floating_addresses=floating)
+    return rules, tuple(diagnostics.warnings)
 
 
 def combine_files(

@@ -86,6 +86,20 @@ class ManagedApplication:
         return Matcher({each.text: each for each in self.programs if each.is_pattern})
 
 
+@dataclass(frozen=True, slots=True)
+class FloatingAddress:
+    """The option `floating_address` of a group.
+
+    Attributes:
+        ip: the address in its shortest form, without a prefix length.
+        line, path: the location of the option, for messages.
+    """
+
+    ip: str
+    line: int
+    path: str
+
+
 @dataclass(frozen=True)
 class ClusterRules:
     """All rules of a cluster. The default instance has no file and manages no application.
@@ -97,6 +111,7 @@ class ClusterRules:
         text: one rules file that gives these rules on any host; see `rule_set.py`.
         auto_fence_s: what `application` and `process` return for the `self_fence` `auto`.
         overridden: the applications in `text` that are ignored, because they have rule options.
+        floating_addresses: the options `floating_address`. They are no part of the digest.
     """
 
     file: str = ""
@@ -105,6 +120,7 @@ class ClusterRules:
     text: bytes = field(default=b"", repr=False, compare=False)
     auto_fence_s: int = DEFAULT_AUTO_S
     overridden: frozenset[str] = field(default=frozenset(), compare=False)
+    floating_addresses: tuple[FloatingAddress, ...] = field(default=(), compare=False)
 
     @property
     def declared(self) -> tuple[ManagedApplication, ...]:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterator
+from contextlib import suppress
 from difflib import get_close_matches
 from typing import Final
 
 from supvisors.domain.rules import CheckKind
 from supvisors.domain.sections import GroupSections, Section, check_arguments
 from supvisors.rules.checks import CHECK_ELEMENTS
+from supvisors.rules.cluster_rules import FloatingAddress
 from supvisors.rules.diagnostics import Diagnostics, OptionLine
 from supvisors.rules.document import Element
 from supvisors.rules.table import APPLICATION_ELEMENTS
@@ -64,6 +66,16 @@ def without_overridden(
         hint = "Remove it, and run 'supvisors rules apply FILE'"
         diagnostics.add_warning(element.line, f"application {name}", problem, hint)
     return kept, frozenset(overridden)
+
+
+def floating_addresses(sections: GroupSections) -> Iterator[FloatingAddress]:
+    """Yield the floating address of each group that has a valid one."""
+    for own in (each[0] for each in sections.values() if each):
+        value, number = own.options.get("floating_address", ("", 0))
+        with suppress(ValueError, IndexError):
+            ip = str(ipaddress.ip_interface(value.split()[0]).ip)
+            line = OptionLine.in_file(own.file, number)
+            yield FloatingAddress(ip, line, f"[{own.header}] floating_address")
 
 
 def option_elements(section: Section, diagnostics: Diagnostics) -> Iterator[Element]:

@@ -32,9 +32,24 @@ def validate_rules(
     found = Diagnostics(rules.file)
     if settings is not None:
         _check_self_fence(rules, settings, host_count or len(settings.addresses), found)
+        _check_floating_addresses(rules, settings, found)
     if processes is not None:
         _check_requires(rules, processes, found)
     return found
+
+
+def host_address_error(host: str) -> tuple[str, str]:
+    """Return the problem and the fix for a floating address that belongs to a host."""
+    problem = f"this is an address of the host {host}, which would be cut off from the network"
+    return problem, "Use an address of the hosts' subnet that no machine has"
+
+
+def _check_floating_addresses(rules: ClusterRules, settings: Settings, found: Diagnostics) -> None:
+    """Reject the addresses in the list of hosts. `daemon/host_addresses.py` finds the others."""
+    hosts = {entry.host: entry.name for entry in settings.addresses}
+    for each in rules.floating_addresses:
+        if each.ip in hosts:
+            found.add_error(each.line, each.path, *host_address_error(hosts[each.ip]), each.ip)
 
 
 def _check_self_fence(

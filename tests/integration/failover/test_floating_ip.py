@@ -15,8 +15,15 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.agent.network.address_probe import is_answered
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.section import settings_of
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.daemon.host_addresses import owners_of
 from supvisors.daemon.host_facts import source_address
 from supvisors.floating_ip import LIFETIME_S
+from supvisors.storage.record_file import ROSTER, StateFile
+from tests.support.cli.harness import BASE, write
 from tests.support.live.harness import wait_for
 from tests.support.live.lan import CLIENT, Lan
 
@@ -225,3 +232,28 @@ def test_bad_input_and_missing_capabilities_are_explained(host: Host) -> None:
         process = host.spawn("setpriv", *limits, PROGRAM, host.floating)
         assert capability.upper() in error_of(process)
     assert not host.lifetimes()
+
+
+def test_address_of_another_host_of_the_cluster_is_not_taken(host: Host, tmp_path: Path) -> None:
+    StateFile(str(tmp_path), ROSTER).save((RosterEntry("beta", 1, host.floating),))
+    process = host.spawn("env", f"SUPVISORS_STATE_DIR={tmp_path}", PROGRAM, host.floating)
+    assert "address of the host beta" in error_of(process)
+    assert not host.lifetimes()
+
+
+def test_only_a_permanent_address_belongs_to_this_host(host: Host, tmp_path: Path) -> None:
+    host.hold()
+    own = f"{host.stem}1"
+    settings, _ = settings_of(supervisor_conf.read(str(write(tmp_path, BASE))))
+    owners = host.lan.inside("alpha", lambda: owners_of([own, host.floating], settings))
+    assert owners == {own: settings.local.name}
+
+
+def test_probe_finds_an_address_only_while_another_machine_has_it(host: Host) -> None:
+    def is_taken() -> bool:
+        return host.lan.inside("alpha", lambda: is_answered(host.floating))
+
+    assert not is_taken()
+    options = "nodad" if ":" in host.stem else ""
+    host.lan.run(CLIENT, f"address add {host.floating}/{host.prefix} dev eth0 {options}")
+    wait_for(is_taken, "the client answers")

@@ -47,7 +47,7 @@ def check(conf: Path, directory: Path, timeout_s: float = 60) -> DoneFrame:
 
     classic = dataclasses.replace(HELLO.classic, directory=str(directory))
     hello = replace(HELLO, conf=str(conf), classic=classic)
-    work = HostMaintenance(hello, unused).perform("check", unused)
+    work = HostMaintenance(hello, unused, unused).perform("check", unused)
     return asyncio.run(asyncio.wait_for(work, timeout_s))
 
 

@@ -66,3 +66,24 @@ def test_stored_rules_override_an_outdated_file(tmp_path: Path, rule: str | None
     data = base64.b64encode(zlib.compress(XML.format(UNFENCED).encode())).decode()
     StateFile(str(tmp_path / "state"), RULES).save((RulesRecord(1, data),))
     assert suggested(tmp_path, rule) == [FENCE]
+
+
+@pytest.mark.parametrize(
+    "program",
+    [
+        "command = sleep 1\nfailover = together\nfloating_address = {}/24",
+        "command = supvisors-ip {}",
+    ],
+)
+@pytest.mark.parametrize(("address", "count"), [("198.51.100.2", 1), ("198.51.100.50", 0)])
+def test_address_of_a_host_is_an_error(
+    tmp_path: Path, program: str, address: str, count: int
+) -> None:
+    conf = write(
+        tmp_path,
+        f"{BASE}[program:web]\n{program.format(address)}\n"
+        f"[supvisors]\nstate_dir = {tmp_path}/state\n"
+        "address_list = <alpha>198.51.100.1, <beta>198.51.100.2, <gamma>198.51.100.3\n",
+    )
+    errors = examine_section(supervisor_conf.read(str(conf))).rule_faults
+    assert ["host beta" in str(each) for each in errors] == [True] * count

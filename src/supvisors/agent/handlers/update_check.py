@@ -79,6 +79,9 @@ class UpdateCheck:
                     text = f"{namespec} may not start with its new definition, because {problem}"
                     warnings.setdefault(host, []).append(text)
 
+        for host, text in self._taken_addresses():
+            warnings.setdefault(host, []).append(text)
+
         return Findings(refusals=list(dict.fromkeys(refusals))[:REFUSALS_MAX], warnings=warnings)
 
     def _rule(self, namespec: str) -> ProcessRule:
@@ -159,6 +162,26 @@ class UpdateCheck:
                         "copy the files again, and check that the disks are not full. To run it on "
                         f"one host, set 'addresses = {host}'"
                     )
+
+    def _taken_addresses(self) -> Iterator[tuple[str, str]]:
+        """Yield a host and its warning for each new floating address that is in use.
+
+        It may be meant to replace the address of a server that is about to be switched off.
+        """
+        # A new standby or a renamed group gets the answer from the application itself.
+        infos = (each.info for each in self._context.view.infos)
+        held = {info.floating_ip for info in infos if info.pid}
+
+        for host, body in self._bodies.items():
+            for namespec, ip in body.get("answered", {}).items():
+                if ip in held:
+                    continue
+                text = (
+                    f"another machine already answers for {ip}, the new floating address of "
+                    f"{application_of(namespec)}. Hint: correct the address, or remove it from "
+                    "that machine first"
+                )
+                yield host, text
 
     # --- programs that would not start again -----------------------------------------------
 

@@ -13,7 +13,8 @@ import json
 import os
 import re
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any, Final
@@ -22,15 +23,20 @@ import msgspec
 import psutil
 
 from supvisors import __version__
+from supvisors.agent.network.address_probe import is_answered
 from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
 from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
-from supvisors.config import ConfigProblem
+from supvisors.config import ConfigProblem, Settings
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
+from supvisors.daemon.host_addresses import owners_of
 from supvisors.daemon.late_exec import late_exec
+from supvisors.daemon.tasks import in_thread
+from supvisors.domain.notice import as_hint
 from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
 from supvisors.rules.ignored_options import ignored_options
 from supvisors.rules.section_checks import check_errors, longest_within_s
+from supvisors.rules.validation import host_address_error
 
 #: This must be shorter than the caller's timeout.
 _CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
@@ -39,6 +45,7 @@ _STDERR_LENGTH_MAX: Final = 300
 #: A rejected update names at most this many options.
 _PROBLEMS_MAX: Final = 3
 _DEFECTS_POLL_S: Final = 0.05
+_LOOKUP_TIMEOUT_S: Final = 3
 
 #: Sends an action and its keyword arguments to the plugin in supervisord.
 CallPlugin = Callable[..., Awaitable[DoneFrame]]
@@ -53,13 +60,14 @@ class HostMaintenance:
     Args:
         hello: the first frame from supervisord, with the options that this agent uses.
         describe_starts: see `RulesSource.describe_starts`.
+        settings: returns the current settings, whose hosts follow the roster.
     """
 
     def __init__(
-        self, hello: HelloFrame, describe_starts: DescribeStarts, *, is_member: bool = False
+        self, hello: HelloFrame, describe_starts: DescribeStarts, settings: Callable[[], Settings]
     ) -> None:
         self._describe_starts = describe_starts
-        self._is_member = is_member
+        self._settings = settings
         self._hello = hello
         self._check: asyncio.Task[DoneFrame] | None = None
 
@@ -114,11 +122,33 @@ class HostMaintenance:
         if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
 
+        addresses = read.get("addresses", {})
+        if problem := await self._address_of_host(addresses):
+            return DoneFrame(0, "CANT_REREAD", problem)
+        read["answered"] = await _answered(addresses) if read.get("is_preview") else {}
+
         examined = await _release_defects(do)
         if examined.fault:
             return examined
         read["defects"] = json.loads(examined.result)
         return _result(self._reread_result(read, written, checks))
+
+    async def _address_of_host(self, addresses: Mapping[str, str]) -> str:
+        """Return the error about a new floating address that belongs to a host, or ''."""
+        if not addresses:
+            return ""
+
+        # A name server that is down must not block a release. The rules are validated without it.
+        lookup = in_thread(partial(owners_of, addresses.values(), self._settings()))
+        await asyncio.wait([lookup], timeout=_LOOKUP_TIMEOUT_S)
+        if not lookup.done() or isinstance(owners := lookup.result(), Exception):
+            return ""
+
+        for namespec, ip in addresses.items():
+            if ip in owners:
+                problem, fix = host_address_error(owners[ip])
+                return f"{namespec} cannot hold {ip}: {problem}. Hint: {as_hint(fix)}"
+        return ""
 
     def _reread_result(
         self, read: dict[str, Any], written: GroupSections, checks: GroupSections
@@ -150,7 +180,7 @@ class HostMaintenance:
         notes += self._describe_starts(written, modes, groups)
         within_s = longest_within_s(each for name in groups for each in checks.get(name, ()))
 
-        rules = "" if self._is_member else read["rules"]  # they would be ignored
+        rules = "" if self._settings().is_member else read["rules"]  # they would be ignored
         return msgspec.convert(
             {**read, "notes": notes, "rules": rules, "within": within_s}, RereadBody
         )
@@ -162,6 +192,16 @@ def _has_other_user(pid: int) -> bool:
         return os.geteuid() not in (0, psutil.Process(pid).uids().effective)
     except psutil.Error:  # /proc hides the processes of other users
         return os.geteuid() != 0
+
+
+async def _answered(addresses: Mapping[str, str]) -> dict[str, str]:
+    """Return those of the floating addresses for which another machine answers, by namespec."""
+    answers = await asyncio.gather(
+        *(in_thread(partial(is_answered, ip)) for ip in addresses.values())
+    )
+    return {
+        name: addresses[name] for name, each in zip(addresses, answers, strict=True) if each is True
+    }
 
 
 async def _release_defects(do: CallPlugin) -> DoneFrame:

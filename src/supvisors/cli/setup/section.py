@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.cli.setup.floating_ip import floating_ip_warnings
+from supvisors.cli.setup.floating_ip import floating_ip_errors, floating_ip_warnings
 from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.rule_options import ignored_option_warnings
@@ -141,7 +141,7 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
         ),
         count > 1 and not has_keys and not uses_nats,
         rules_findings.rules,
-        () if needs_rules else rules_findings.faults,
+        (*(() if needs_rules else rules_findings.faults), *floating_ip_errors(reading, usable)),
     )
 
 

@@ -26,10 +26,10 @@ from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 import supvisors
+from supvisors.domain.sections import ADDRESS_SECTION
 from supvisors.plugin.config.definitions import attach_digests
 from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.config.rule_sections import (
-    ADDRESS_SECTION,
     attach_sections,
     check_sections_of,
     sections_of,

@@ -20,6 +20,7 @@ from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions,
 from supvisors.domain.runs import LoadedRules
 from supvisors.domain.sections import (
     ADDRESS_PROCESS,
+    ADDRESS_SECTION,
     CHECK_OPTIONS,
     GROUP_OPTIONS,
     HIDDEN_TEXT,
@@ -38,7 +39,6 @@ from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.config.shared_checks import shared_check
 from supvisors.plugin.config.start_mode import set_start_modes
 
-ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
 #: This limits the size of a message to the agent.
 UNREAD_OPTIONS_MAX: Final = 1000
 _EXPANSION: Final = re.compile(r"%\((\w+)\)[^a-zA-Z]*[a-zA-Z]")

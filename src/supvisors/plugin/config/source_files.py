@@ -58,9 +58,7 @@ def files_of(group: ProcessGroupConfig | None) -> frozenset[str]:
 
 def _paths(options: ServerOptions, parser: UnhosedConfigParser) -> Iterator[str]:
     """Yield the main file, and the files that `[include]` matches."""
-    if not isinstance(options.configfile, str):
-        return
-    main = os.path.abspath(options.configfile)
+    main = os.path.abspath(str(options.configfile))
     yield main
 
     names = {"here": options.here, "host_node_name": platform.node(), **options.environ_expansions}

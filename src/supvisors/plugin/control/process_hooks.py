@@ -174,7 +174,7 @@ class ProcessHooks:
             with contextlib.suppress(Exception):
                 if self.notify is not None:
                     self.notify.export()
-                if floating_ip_of(process.config):  # it looks there for a pause
+                if floating_ip_of(process.config):  # it looks there for the hosts and a pause
                     options = process.config.options.supvisors.effective
                     os.environ["SUPVISORS_STATE_DIR"] = options["state_dir"].strip()
             try:
