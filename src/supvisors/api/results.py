@@ -810,7 +810,9 @@ class RereadBody(TypedDict):
     files no longer define. `one_shots` are all in the files whose options suggest that they exit.
     `changed_options` has, by program and option, a phrase such as `releases/1 -> releases/2`. It
     shows values as they are written, and omits the parts that may hold a secret.
-    `edited_out` are those of `removed` whose files still exist.
+    `awaits` are the scheduled jobs whose present runs it would wait for.
+    `edited_out` are those of `removed` whose files still exist. In the preview of a deployment,
+    `answered` has by process each new floating address for which another machine answers.
     """
 
     added: list[str]
@@ -831,7 +833,9 @@ class RereadBody(TypedDict):
     within: int
     defects: dict[str, str]
     changed_options: dict[str, dict[str, str]]
+    awaits: NotRequired[list[str]]
     edited_out: NotRequired[list[str]]
+    answered: NotRequired[dict[str, str]]
 
 
 class PreviewBody(TypedDict):

@@ -146,6 +146,9 @@ class StepReport:
         failing: those of `restarts` that do not work now.
         added: while PENDING, the processes that loading would add.
         stops: while PENDING, the running processes that loading would remove.
+        running_jobs: while PENDING, the scheduled jobs whose runs loading would interrupt. The host
+            loads nothing while there is one.
+        has_earlier_run: one of those runs began before the deployment.
         has_init_jobs: while PENDING, loading would repeat an init job.
         is_active: while PENDING, a process of the changed groups runs on the host.
         tested, untested: the changed programs that have run on this host, and those that have not.
@@ -170,6 +173,8 @@ class StepReport:
     unchecked: tuple[str, ...] = ()
     still_failing: tuple[str, ...] = ()
     has_other_files: bool = False
+    running_jobs: tuple[str, ...] = ()
+    has_earlier_run: bool = False
 
     def encode(self) -> str:
         return json.dumps(asdict(self))

@@ -84,6 +84,7 @@ def update(
     Each supervisord rereads its configuration. The command shows which processes will restart, and
     asks for confirmation. Unchanged programs keep running. Nothing changes if a host does not
     respond or has an invalid configuration, or if a working program could not start again.
+    A changed scheduled job finishes its run first. If that outlasts --timeout, nothing is stopped.
 
     The hosts that run a changed program are updated first, and the standbys last. On each, the
     changed programs must pass their checks and work for --healthy-time. Otherwise all hosts return
@@ -267,6 +268,8 @@ def _print_preview(agent: AgentClient, preview: PreviewBody, *, as_json: bool) -
 
 def _change_lines(changes: RereadBody) -> Iterator[str]:
     lines = [f"{kind}: {', '.join(changes[kind])}" for kind in _KINDS if changes[kind]]
+    if jobs := changes.get("awaits"):
+        lines.append(f"waits for the run of {', '.join(jobs)}, at most until --timeout expires")
     if changes["rechecks"]:
         lines.append(f"new checks, without a restart: {', '.join(changes['rechecks'])}")
 

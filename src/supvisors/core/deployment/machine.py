@@ -230,7 +230,16 @@ def _advance_rollout(progress: DeploymentRecords, seen: Observation) -> Deployme
     if lacking_rules := [step.host for step in pending if step.host in seen.lacking_rules]:
         return _wait(progress, f"{lacking_rules[0]} to use the new rules", seen)
 
+    # A run that outlasts the timeout must end the deployment before any host has stopped a program.
+    # Later runs do not count here, or a cluster with many frequent jobs would never begin.
+    if busy := [step for step in pending if seen.reports[step.host].has_earlier_run]:
+        return _wait_for_job(progress, busy[0].host, seen)
+
     batch = _next_batch(pending, progress.deployment.at_a_time, seen)
+    if all(seen.reports[step.host].running_jobs for step in batch):
+        return _wait_for_job(progress, batch[0].host, seen)
+
+    batch = [step for step in batch if not seen.reports[step.host].running_jobs]
     return _not_waiting(progress).with_steps(
         replace(step, state=StepState.LOADING, is_idle=_is_idle(step.host, seen)) for step in batch
     )
@@ -365,6 +374,12 @@ def _wait(progress: DeploymentRecords, waiting_for: str, seen: Observation) -> D
     if seen.unchanged_s < 1:
         return progress
     return progress.with_deployment(replace(deployment, waiting_for=waiting_for))
+
+
+def _wait_for_job(progress: DeploymentRecords, host: str, seen: Observation) -> DeploymentRecords:
+    """Wait until a scheduled job has finished its run, or fail if that has taken too long."""
+    job = min(seen.reports[host].running_jobs, default="")
+    return _wait(progress, f"the scheduled job {job} to finish its run on {host}", seen)
 
 
 def _wait_for_hosts(

@@ -98,6 +98,7 @@ _REJECTIONS: Final = {
         "elsewhere. Hint: reconnect this host or start the other directors. If they are switched "
         "off for good, run 'supvisors cluster recover'"
     ),
+    Rejection.REPLACED: "an update is replacing {0}. Hint: try again when it has been loaded",
     Rejection.OTHER_RULES: (
         "the master and this host have different self_fence rules for {0}. Hint: if this lasts, "
         "run 'supvisors rules apply FILE' with the newest rules file"

@@ -12,6 +12,7 @@ from supervisor.options import ProcessConfig, ProcessGroupConfig
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_REVERSAL, BY_UPDATE, Phase, StartMode
 from supvisors.plugin.config.config_hook import PATHS
+from supvisors.plugin.config.program_kind import floating_ip_of
 from supvisors.plugin.config.rule_sections import check_commands_of, checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
@@ -111,6 +112,13 @@ class GroupChange:
         return [name for name, config in configs if config.autostart and not is_job(config)]
 
     @property
+    def new_addresses(self) -> dict[str, str]:
+        """The floating addresses that the group does not have yet, by namespec."""
+        known = {"", *(floating_ip_of(hooks.process.config) for hooks in hooks_in(self.group))}
+        found = ((name, floating_ip_of(config)) for name, config in self.configs.items())
+        return {f"{self.name}:{name}": ip for name, ip in found if ip not in known}
+
+    @property
     def removed(self) -> list[ProcessHooks]:
         return [hooks for hooks in self.outdated if hooks.name not in self.configs]
 
@@ -119,6 +127,17 @@ class GroupChange:
         """The outdated processes that have yet to stop."""
         runs = ((hooks, self._tracker.run(hooks.namespec)) for hooks in self.outdated)
         return [hooks for hooks, run in runs if not hooks.is_stopped or (run and run.is_alive)]
+
+    @property
+    def running_jobs(self) -> list[ProcessHooks]:
+        """The outdated scheduled jobs that are in the middle of a run."""
+        return [
+            hooks
+            for hooks in self.outdated
+            if self._tracker.is_active(hooks.namespec)
+            if self._tracker.instruction(hooks.namespec).is_scheduled
+            or is_job(hooks.process.config)
+        ]
 
     @property
     def restarted(self) -> list[ProcessHooks]:

@@ -92,6 +92,7 @@ def read_files(supervisord: Supervisor, runs: RunControl, *, is_preview: bool = 
             for each in found
             if each.new is None and files_of(each.old) <= options.supvisors_files.keys()
         ],
+        "is_preview": is_preview,
         "damaged": list(_damaged_files(options.supvisors_files, found)),
         "rules": json.dumps(options.supvisors_sections),
         "checks": options.supvisors_check_sections,
@@ -170,7 +171,12 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
     return {
         **{kind: [each.name for each in changes if each.kind == kind] for kind in KINDS},
         "restarts": namespecs(hooks for each in changes for hooks in each.restarted),
-        "stops": namespecs(h for each in changes for h in set(each.alive) - set(each.restarted)),
+        "stops": namespecs(
+            h
+            for each in changes
+            for h in set(each.alive).difference(each.restarted, each.running_jobs)
+        ),
+        "awaits": namespecs(hooks for each in changes for hooks in each.running_jobs),
         "new": [name for each in changes for name in each.added],
         "autostarts": [name for each in changes for name in each.autostarted],
         "one_shots": [
@@ -179,6 +185,7 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
             for each in group.process_configs
             if kind_of(each) is ProgramKind.ONE_SHOT
         ],
+        "addresses": {name: ip for each in changes for name, ip in each.new_addresses.items()},
         "dropped": namespecs(hooks for each in changes for hooks in each.removed),
         "rechecks": namespecs(hooks for each in changes for hooks in each.rechecked),
         "failing": namespecs(hooks for hooks in members if _has_failed(hooks, runs)),

@@ -42,6 +42,8 @@ class Rejection(Enum):
     SUSPENDED = auto()
     #: The master's `self_fence` differs from this host's.
     OTHER_RULES = auto()
+    #: An update is replacing the scheduled job, and would stop the run at once.
+    REPLACED = auto()
 
 
 class StartConditions:

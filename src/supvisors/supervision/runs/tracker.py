@@ -25,6 +25,7 @@ from supvisors.domain.runs import (
     ProgramReport,
     Run,
     RunCommand,
+    UpdateStage,
 )
 from supvisors.domain.sections import LoadedChecks
 from supvisors.supervision.runs.conditions import Rejection, StartConditions
@@ -153,6 +154,11 @@ class RunTracker:
             return Rejection.STOPPED
         if self.conditions.forbids_spawn(namespec):
             return Rejection.SUSPENDED
+
+        # The master repeats the start, which then uses the new definition.
+        is_replaced = self.programs.report(namespec).update is UpdateStage.REPLACEMENT
+        if instruction.is_scheduled and is_replaced:
+            return Rejection.REPLACED
 
         self_fence_s = command.self_fence_s
         if self_fence_s not in (0, instruction.self_fence_s):

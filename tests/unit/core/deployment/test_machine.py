@@ -277,3 +277,34 @@ def test_a_release_that_was_kept_is_tested_again_without_the_excuse_of_its_own_f
 def test_an_invalid_report_of_a_member_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"."):
         StepReport.decode(text)
+
+
+# --- scheduled jobs ----------------------------------------------------------------------------
+
+BILLING = replace(IDLE, running_jobs=("shop:billing",), is_active=True)
+
+
+def test_no_host_begins_while_an_earlier_run_of_a_job_continues_on_another() -> None:
+    reports = {"web": SERVING, "jobs": replace(BILLING, has_earlier_run=True)}
+    progress = deployment(dict.fromkeys(reports, S.PENDING))
+
+    waiting = advance(progress, Observation(reports, unchanged_s=2))
+    assert states_of(waiting) == {"web": S.PENDING, "jobs": S.PENDING}
+    assert "shop:billing" in waiting.deployment.waiting_for
+
+    late = advance(waiting, Observation(reports, unchanged_s=LATE_S))
+    assert late.deployment.state is D.REVERTING
+    assert "shop:billing" in late.deployment.reason
+    assert states_of(late) == {"web": S.PENDING, "jobs": S.PENDING}
+
+
+def test_a_later_run_of_a_job_delays_only_its_own_host() -> None:
+    reports = {"web": SERVING, "jobs": BILLING}
+    progress = advance(deployment(dict.fromkeys(reports, S.PENDING)), Observation(reports))
+    assert states_of(progress) == {"web": S.LOADING, "jobs": S.PENDING}
+
+    progress = advance(progress, Observation(reports | {"web": PASSED}))
+    assert states_of(progress) == {"web": S.PASSED, "jobs": S.PENDING}
+
+    progress = advance(progress, Observation({"web": PASSED, "jobs": IDLE}))
+    assert states_of(progress) == {"web": S.PASSED, "jobs": S.LOADING}

@@ -14,6 +14,7 @@ from supvisors.domain.runs import (
     ProgramReport,
     Run,
     RunCommand,
+    UpdateStage,
 )
 from supvisors.supervision.runs.conditions import Rejection
 from supvisors.supervision.runs.tracker import RunTracker
@@ -161,3 +162,14 @@ def test_only_the_oldest_removed_programs_are_forgotten_and_their_run_ids_are_no
     assert len(runs.programs.reports()) == PROGRAMS_MAX
     assert runs.start_manually(WEB) is None
     assert last(runs).run_id > old_id
+
+
+def test_scheduled_job_does_not_start_while_an_update_replaces_it() -> None:
+    job = "shop:report"
+    runs = RunTracker("boot", int)
+    runs.instruct(Instructions(programs=(Instruction(job, is_scheduled=True),)))
+    runs.programs.set_stages({job: UpdateStage.REPLACEMENT})
+    assert runs.start_by_command(job, RunCommand("boot", 1)) is Rejection.REPLACED
+
+    runs.programs.set_stages({job: UpdateStage.TRIAL})
+    assert runs.start_by_command(job, RunCommand("boot", 2)) is None
