@@ -25,6 +25,7 @@ _NO_STEPS: dict[str, list[str]] = {"steps": [], "down": [], "problems": [], "not
 #: By default, every group is an application with a start sequence.
 _USUAL_ANSWERS: dict[str, Answer] = {
     "get_plans": [],
+    "check_configuration": {"file": "", "ok": True, "findings": [], "start_errors": []},
     "plan_drain": _NO_STEPS,
     "plan_on_host": _NO_STEPS,
     "stop_programs": lambda name, *_: {"message": f"{name} is stopped", "notes": []},

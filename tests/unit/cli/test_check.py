@@ -404,6 +404,7 @@ def test_json_output_describes_an_error_in_the_rules_file(tmp_path: Path) -> Non
         "problem": "the name or pattern attribute is missing",
         "hint": 'Use this form: <application name="…">',
         "section": "",
+        "prevents_start": True,
     }
 
 
@@ -507,6 +508,7 @@ def test_json_output_lists_errors_with_their_location_and_fix(tmp_path: Path) ->
             "problem": "not a whole number",
             "hint": "Use a port from 1 to 65535, for example: event_port = 65002",
             "section": "supvisors",
+            "prevents_start": True,
         }
     ]
 

@@ -37,7 +37,10 @@ def test_drain_calls_the_agent_and_prints_the_result(
         assert capsys.readouterr().out == message
         drain("beta", no_wait=not wait, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "drain", "result": True}
-    assert stub.asked == [("plan_drain", "beta"), ("drain", "beta", wait)] * 2
+    assert (
+        stub.asked
+        == [("check_configuration", "beta"), ("plan_drain", "beta"), ("drain", "beta", wait)] * 2
+    )
 
 
 @pytest.mark.slow

@@ -150,7 +150,7 @@ def test_ctrl_c_stops_waiting_but_does_not_cancel_the_operation(tmp_path: Path) 
     [
         (partial(directors.promote, "beta"), "promote", "beta to become a director"),
         (partial(drain.drain, "beta"), "drain", "the drain of beta"),
-        (partial(shutdown.shutdown, yes=True), "shutdown", "the master to accept the command"),
+        (partial(shutdown.shutdown, yes=True), "shutdown", "the cluster to accept the command"),
         (partial(roster.replace, "beta"), "replace_address", "the cluster to store the change"),
     ],
 )
@@ -160,7 +160,7 @@ def test_a_slow_command_names_its_wait_on_stderr_and_keeps_its_json_intact(
     errors = io.StringIO()
 
     def respond(*_params: object) -> bool:
-        wait_for(errors.getvalue)
+        wait_for(lambda: what in errors.getvalue())
         return True
 
     with (
@@ -169,5 +169,6 @@ def test_a_slow_command_names_its_wait_on_stderr_and_keeps_its_json_intact(
         redirect_stderr(errors),
     ):
         command(as_json=True, conf=conf)
-    assert errors.getvalue() == f"waiting for {what}\n"
+    before_drain = "waiting for beta to check its files\n"
+    assert errors.getvalue().removeprefix(before_drain) == f"waiting for {what}\n"
     assert json.loads(capsys.readouterr().out)["result"] is True
