@@ -178,3 +178,32 @@ def test_damaged_files_stop_a_restart_and_an_update_before_they_begin(hosts: Hos
     for standby in ("beta", "gamma"):
         (directories[standby] / "shop.ini").unlink()
     assert "removed: shop" in hosts.run(*UPDATE)
+
+
+def test_an_update_waits_for_a_job_and_its_reversal_switches_a_program_off(hosts: Hosts) -> None:
+    def release(version: str, web: str, autostart: bool = False) -> str:
+        command = (
+            "until [ -e %(here)s/../done ]; do sleep 0.1; done; echo done >> %(here)s/../journal"
+        )
+        job = f"[program:job]\ncommand = sh -c '{command}' {version}\nschedule = 30 2 1 1 *\n"
+        return shop(web, job=job) + program("tool", options=f"autostart = {autostart}")
+
+    hosts.write(release("v1", program("web")))
+    hosts.run(*UPDATE)
+    hosts.run("start", "shop:job")
+
+    hosts.write(release("v2", program("web", "v2")))
+    output = hosts.run(*UPDATE, "--timeout", "1", status=1)
+    assert_mentions(output, "waits for the run of shop:job", "shop:job to finish its run on alpha")
+    assert hosts.starts() == ["web v1 alpha"]
+
+    # The release fails after `tool` has started.
+    crashing = "[program:web]\ncommand = sh -c 'sleep 1.5; exit 1'\n"
+    hosts.write(release("v3", crashing, autostart=True))
+    api = hosts.cluster.by_name["gamma"].rpc().supvisors
+    api.begin_deployment()
+    wait_for(lambda: "shop:job" in api.get_deployment()["waiting_for"], hosts.cluster.logs)
+    (hosts.directory / "done").touch()
+    wait_for(lambda: api.get_deployment()["state"] == "reverted", hosts.cluster.logs)
+    assert hosts.starts() == ["web v1 alpha", "done", "tool v1 alpha", "web v1 alpha"]
+    assert hosts.hosts_of("tool:tool") == []

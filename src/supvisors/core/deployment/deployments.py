@@ -164,6 +164,20 @@ class Deployments:
             return frozenset()
         return frozenset(latest.were_off)
 
+    def reverted_definitions(self) -> dict[str, set[tuple[str, str]]]:
+        """Return the host and the digest of what the latest deployment reverts, by group."""
+        number = str(max(self._index, default=0))
+        latest = self._table.get(("deployment", number, ""))
+        reverted = (DeploymentState.REVERTING, DeploymentState.REVERTED)
+        if not isinstance(latest, Deployment) or latest.state not in reverted:
+            return {}
+
+        found: dict[str, set[tuple[str, str]]] = {}
+        for step in self._read(self._table.get)[-1].steps.values():
+            for change in (each for each in step.changes if each.old != each.new):
+                found.setdefault(change.group, set()).add((step.host, change.new))
+        return found
+
     def stored(self) -> tuple[DeploymentRecords, ...]:
         """Return the committed records of the last few deployments, the oldest first."""
         return tuple(self._read(self._table.stored.get))
@@ -514,7 +528,7 @@ class Deployments:
 
         if deployment.state is DeploymentState.REVERTING:
             self._revert_rules(deployment)
-            self._mark_booted_hosts(progress)
+            self._mark_unreached_hosts(progress)
             return replace(deployment, previous_rules=())
 
         if deployment.state is DeploymentState.SUCCEEDED:
@@ -566,15 +580,22 @@ class Deployments:
                 digests = {each.group: each.new for each in changes if each.old != each.new}
                 self._standbys.record_failed_release(progress.deployment.number, host, digests)
 
-    def _mark_booted_hosts(self, progress: DeploymentRecords) -> None:
-        """Record the standbys that had loaded the failed release before the deployment began."""
+    def _mark_unreached_hosts(self, progress: DeploymentRecords) -> None:
+        """Record the hosts that have loaded the failed release by themselves, or may do so."""
         changes = [
             (step.host, each.group, each.old, each.new)
             for step in progress.steps.values()
             for each in step.changes
         ]
         unchanged = [step.host for step in progress.in_state(StepState.UNCHANGED)]
-        self._standbys.record_booted_hosts(progress.deployment.number, changes, unchanged)
+        missed = [host.name for host in self._addresses if host.name not in progress.steps]
+        number = progress.deployment.number
+        self._standbys.record_reversal(number, changes, unchanged, missed)
+
+        # A failover may need a host that was lost midway, before it has responded to a command.
+        for step in progress.in_state(StepState.SKIPPED):
+            digests = {each.group: each.new for each in step.changes if each.old != each.new}
+            self._standbys.record_failed_release(number, step.host, digests)
 
     def _revert_rules(self, deployment: Deployment) -> None:
         self._store_sections(deployment, deployment.previous_rules)

@@ -15,7 +15,7 @@ Terms:
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -102,6 +102,16 @@ class Standbys:
             is_retested = mark.reason is MarkReason.REVERTED and mark.address in reached
             if is_loaded or is_retested:
                 self._write(mark, is_deleted=True)
+            elif mark.reason is MarkReason.REVERTED and mark.group in by_group:
+                self._exempt_release(mark, {each.new for each in by_group[mark.group].values()})
+
+    def _exempt_release(self, mark: ReleaseMark, digests: Collection[str]) -> None:
+        """Keep the mark about a failed release from naming one that has since succeeded."""
+        if not mark.digest:
+            own = mark.released[0]
+            self._write(replace(mark, released=(own, *_sample(digests))))
+        elif mark.digest in digests:  # the failure had another cause
+            self._write(mark, is_deleted=True)
 
     def record_failed_release(self, number: int, host: str, digests: Mapping[str, str]) -> None:
         """Record that a host has loaded the definitions of a deployment that was reverted.
@@ -119,29 +129,61 @@ class Standbys:
             if digest and not is_known:
                 self._write(mark)
 
-    def record_booted_hosts(
-        self, number: int, changes: Iterable[tuple[str, str, str, str]], unchanged: Sequence[str]
+    def record_reversal(
+        self,
+        number: int,
+        changes: Iterable[tuple[str, str, str, str]],
+        unchanged: Sequence[str],
+        missed: Sequence[str],
     ) -> None:
-        """Record the hosts that a reverted deployment did not change, because they had its release.
-
-        The operator had copied the files, and such a host has rebooted before the command.
+        """Record the hosts that a reversal does not reach, and that may boot with its release.
 
         Args:
             changes: the host, the group, the old digest and the new digest of each change.
+            unchanged: the hosts that had nothing to load. The operator had copied the files, and
+                such a host may have rebooted before the command.
+            missed: the hosts that were off or left out, and whose files are therefore unknown.
         """
-        releases = {
-            (group, new)
-            for host, group, old, new in changes
-            if old and old != new and not self._is_catch_up(group, host, _Change(old, new))
-        }
-        for group, digest in sorted(releases):
-            holders = [host for host in unchanged if self._marks.digest_at(group, host) == digest]
+        releases: defaultdict[str, list[_Change]] = defaultdict(list)
+        for host, group, old, new in changes:
+            if old and old != new and not self._is_catch_up(group, host, _Change(old, new)):
+                releases[group].append(_Change(old, new))
+
+        for group, found in sorted(releases.items()):
+            failed = {change.new for change in found} - {""}
+            loaded = {
+                host: self._marks.digest_at(group, host) or "" for host in (*unchanged, *missed)
+            }
+            holders = [host for host in loaded if loaded[host] in failed]
 
             # The release is in service there, so the deployment has only failed to spread it.
             active = {host.name for each in self._processes.members(group) for host in each.awake}
-            if active.isdisjoint(holders):
-                for host in holders:
-                    self.record_failed_release(number, host, {group: digest})
+            if not failed or not active.isdisjoint(holders):
+                continue
+
+            for host in holders:
+                self.record_failed_release(number, host, {group: loaded[host]})
+            for host in (each for each in missed if each not in holders):
+                self._expect_failed_release(
+                    ReleaseMark(group, host, number, MarkReason.REVERTED), found
+                )
+
+    def _expect_failed_release(self, mark: ReleaseMark, changes: Sequence[_Change]) -> None:
+        """Write a mark that applies if a missed host loads the files of a failed release."""
+        last = self._marks.digest_at(mark.group, mark.address)
+        is_off = not self._is_running(mark.address)
+
+        # It cannot have received files since the earlier failure, or it already has that release.
+        known = self._table.get(mark.key)
+        if isinstance(known, ReleaseMark) and (is_off or known.names(last)):
+            return
+
+        # A template gives the release another digest there, so any new definition counts.
+        if is_off and last:
+            self._write(replace(mark, released=(last, *_sample(each.old for each in changes))))
+        else:
+            ((digest, _),) = Counter(each.new for each in changes if each.new).most_common(1)
+            self._write(replace(mark, digest=digest))
 
     def adopt(self, marks: Iterable[ReleaseMark], number: int, *, after_timestamp: int) -> None:
         """Store the marks that another master has written since this one's last deployment.

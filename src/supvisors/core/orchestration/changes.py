@@ -20,6 +20,7 @@ from supvisors.core.protocol.records import (
     MARK_KINDS,
     DesiredState,
     Key,
+    MarkReason,
     is_pattern_scope,
     slot_key,
 )
@@ -67,6 +68,8 @@ class Changes:
         self._host_updates = host_updates
         #: The applications that may have processes to which a count has yet to be applied.
         self._to_scale: set[str] = set()
+        #: The last result of `Deployments.reverted_definitions`.
+        self._reverted: dict[str, set[tuple[str, str]]] = {}
 
     def collect(self) -> None:
         """Take the changes of the rules, the processes, the table and the desired state."""
@@ -117,6 +120,7 @@ class Changes:
                 self._control_loop.update_load(host)
 
     def _collect_table_changes(self) -> None:
+        released: set[str] = set()
         if self._table.has_changes:
             keys = self._table.take_changes()
             self._exchange.handle_table_changes(keys)
@@ -124,12 +128,31 @@ class Changes:
                 self._handle_table_change(key)
             if any(kind in ("deployment", "step", *MARK_KINDS) for kind, _, _ in keys):
                 self._handover.follow_table()
+            if any(kind == "deployment" for kind, _, _ in keys):
+                released.update(self._reverted)
+                self._reverted = self._deployments.reverted_definitions()
+                released.update(self._reverted)
 
         for group, host, is_removal in self._slots.marks.take_changes():
             for process in self._shared.processes.members(group):
                 self._control_loop.mark(self._slots.key_at(process.namespec, host))
             if is_removal:
                 self._announce_removed_groups(host)
+            released.add(group)
+
+        for group in sorted(released):
+            self._follow_failed_release(group)
+
+    def _follow_failed_release(self, group: str) -> None:
+        """Keep the sections of a reverted release from deciding which programs of a group start."""
+        marks = self._slots.marks
+        failed = set(self._reverted.get(group, ()))
+        for host, mark in marks.of_group(group).items():
+            if mark.reason is MarkReason.REVERTED:
+                failed.add((host, marks.digest_at(group, host) or ""))
+
+        for namespec in self._shared.processes.set_failed_release(group, failed):
+            self._control_loop.mark_program(namespec)
 
     def _handle_listing_change(self, address: Address, namespec: str) -> None:
         """Handle a program that a host has added to its process list, changed or removed."""

@@ -677,7 +677,8 @@ class ReleaseMark:
         digest: of that definition, or '' until the host has reported it.
         timestamp: of the deployment's end. A removal stops the runs of earlier generations.
         replaced: some digests that other hosts had before the first deployment that it missed.
-        released: some digests that other hosts have had since the last one.
+        released: some digests that other hosts have had since the last one. After a reversal, the
+            host's own last digest comes first. While `digest` is '', the mark names all others.
         is_accepted: an operator has accepted the definition, so the host is not outdated.
     """
 

@@ -10,7 +10,7 @@ alive there. It is NONE otherwise, for example after the host was lost or the pr
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Set
 from dataclasses import replace
 from functools import lru_cache
 from itertools import chain
@@ -49,6 +49,7 @@ from supvisors.domain.runs import (
     ProcessCause,
     ProgramReport,
     Run,
+    StartMode,
 )
 
 
@@ -97,6 +98,7 @@ class ProcessTable:
         self._listed: dict[tuple[Address, str], None] = {}
         self._health_changes: dict[Process, dict[Address, None]] = {}
         self._rule_changes: set[Process] = set()
+        self._failed_releases: dict[str, Set[tuple[str, str]]] = {}
         self.reports = Reports()
         self.default_fence_s: int | None = 0
         self.conflicts: set[Process] = set()
@@ -180,9 +182,22 @@ class ProcessTable:
         if fence_s == self.default_fence_s:
             return []
         self.default_fence_s = fence_s
+        return self._refresh_rules(self)
 
+    def set_failed_release(self, group: str, definitions: Set[tuple[str, str]]) -> list[str]:
+        """Name the definitions of a group that were reverted, each by its host and its digest.
+
+        Returns:
+            the namespecs of the processes with a new rule.
+        """
+        before = self._failed_releases.pop(group, None)
+        if definitions:
+            self._failed_releases[group] = definitions
+        return self._refresh_rules(self.members(group)) if before or definitions else []
+
+    def _refresh_rules(self, processes: Iterable[Process]) -> list[str]:
         changed = []
-        for process in self:
+        for process in processes:
             if process.managed and (rule := self._current_rule(process)) != process.rule:
                 process.rule = rule
                 self._touch(process)
@@ -470,7 +485,31 @@ class ProcessTable:
     def _current_rule(self, process: Process) -> ProcessRule:
         rule = self._rules.process(process.group, process.name)
         infos = process.infos.values()
-        return rule.for_sections(infos).for_commands(infos, self.default_fence_s)
+        return self._with_start_mode(process, rule).for_commands(infos, self.default_fence_s)
+
+    def _with_start_mode(self, process: Process, rule: ProcessRule) -> ProcessRule:
+        """Apply the hosts' `autostart`, so that a failed release switches no program on."""
+        if process.group not in self._failed_releases:
+            return rule.for_sections(process.infos.values())
+
+        if sound := self._sound_infos(process):
+            return rule.for_sections(sound)
+
+        # Only the failed release has this program, which would start beside the previous one. In a
+        # colocated application it starts only if its host takes over, and may be needed then.
+        is_beside = not self._rules.application(process.group).is_colocated
+        if is_beside and any(map(self._sound_infos, self.members(process.group))):
+            return rule.for_start_mode(StartMode.BY_COMMAND)
+
+        # All hosts have that release, as after a reboot of the whole cluster.
+        return rule.for_sections(process.infos.values())
+
+    def _sound_infos(self, process: Process) -> list[ProcessInfo]:
+        """Return a process's reports from the hosts that have not loaded a failed release."""
+        failed = self._failed_releases[process.group]
+        return [
+            each for host, each in process.infos.items() if (host.name, each.digest) not in failed
+        ]
 
     def _follow_sections(self, process: Process) -> None:
         """Update a process's rule after a host has added, changed or removed its section."""

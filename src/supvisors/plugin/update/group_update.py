@@ -57,8 +57,10 @@ class _Step:
     Attributes:
         command: the latest one.
         planned: the changes that the files had at the first command.
+        earlier_runs: the scheduled jobs that these would have interrupted then; see `_job_runs`.
         previous: the configuration to which each group reverts, or None for a group that is new.
         interrupted: the processes that were running when the deployment stopped them.
+        switched_off: the namespecs of those that only the release had started, after its reversal.
         failure, output: why the release has failed, and the end of the failed program's output.
         revert_failure: why the previous definitions do not work either.
         attended_s: when the last command arrived, or when the host last had no master.
@@ -69,8 +71,10 @@ class _Step:
     trial: Trial
     progress: Progress
     planned: list[GroupChange] = field(default_factory=list)
+    earlier_runs: set[tuple[str, int]] = field(default_factory=set)
     previous: dict[str, ProcessGroupConfig | None] = field(default_factory=dict)
     interrupted: set[ProcessHooks] = field(default_factory=set)
+    switched_off: set[str] = field(default_factory=set)
     failure: str = ""
     output: str = ""
     revert_failure: str = ""
@@ -143,6 +147,7 @@ class GroupUpdate:
 
         if command.action is StepAction.REVERT:
             self._revert()
+            self._report_stages()
         elif command.action is StepAction.KEEP:
             self._keep()
         elif self._may_load(command.action):
@@ -178,6 +183,7 @@ class GroupUpdate:
         if command.action not in (StepAction.REVERT, StepAction.KEEP):
             reading = self._read_previewed()
             step.planned = reading.changes if reading is not None else []
+            step.earlier_runs = self._job_runs(step.planned)
         self._hook()
         self._report_stages()
 
@@ -203,9 +209,13 @@ class GroupUpdate:
         if action is StepAction.PREPARE or step.failure:
             return False
 
+        # A scheduled job has begun a run since the master chose this host.
+        report = self._pending_report()
+        if report.running_jobs:
+            return False
+
         # The master takes this host for a standby, but a failover may have brought programs here.
         if action is StepAction.LOAD_IF_IDLE:
-            report = self._pending_report()
             return not report.restarts and not report.is_active
         return True
 
@@ -252,6 +262,7 @@ class GroupUpdate:
                 "warn", f"reverting the update: {step.failure or 'the master has requested it'}"
             )
 
+        step.switched_off = self._switched_on(changes)
         step.progress.transition(Event.REVERT)
         self._begin_loading(changes, [])
 
@@ -325,12 +336,24 @@ class GroupUpdate:
             self._supervisord,
             changes,
             interrupted=step.interrupted,
+            switched_off=step.switched_off,
             failing=lambda change: self._failing(change.restarted),
             is_reversal=step.stage in REVERSAL,
             now_s=self._tracker.now_s,
         )
         self._report_stages()
         self._soon()
+
+    def _switched_on(self, reversal: list[GroupChange]) -> set[str]:
+        """Return the namespecs of the processes that only the failed release has started."""
+        were_running = {hooks.namespec for hooks in self._step.interrupted}
+        return {
+            hooks.namespec
+            for change in reversal
+            for hooks in change.outdated
+            if hooks.name in change.configs and not change.configs[hooks.name].autostart
+            if hooks.process.config.autostart and hooks.namespec not in were_running
+        }
 
     # --- reports ---------------------------------------------------------------------------
 
@@ -364,6 +387,7 @@ class GroupUpdate:
         affected.update(hooks for hooks in retested if self._tracker.is_active(hooks.namespec))
         affected.update(self._failing(retested))
         removed = (hooks for each in changes for hooks in each.removed)
+        job_runs = self._job_runs(changes)
 
         return StepReport(
             StepState.PENDING,
@@ -371,6 +395,8 @@ class GroupUpdate:
             failing=tuple(namespecs(self._failing(list(affected)))),
             added=tuple(name for each in changes for name in each.added),
             stops=tuple(namespecs(hooks for hooks in removed if not hooks.is_stopped)),
+            running_jobs=tuple(sorted(name for name, _ in job_runs)),
+            has_earlier_run=not job_runs.isdisjoint(step.earlier_runs),
             has_init_jobs=any(each.jobs for each in changes),
             is_active=not all(hooks.is_stopped for hooks in members),
         )
@@ -419,6 +445,11 @@ class GroupUpdate:
             # What the release has removed is about to return.
             if step.stage in REVERSAL:
                 stages |= dict.fromkeys(change.added, UpdateStage.REPLACEMENT)
+
+        # The master does not know about this reversal yet. While other hosts have the release, it
+        # would start these programs again.
+        if step.stage in REVERSAL and step.command.action is not StepAction.REVERT:
+            stages |= dict.fromkeys(step.switched_off, UpdateStage.REPLACEMENT)
 
         self._tracker.programs.set_stages(stages)
 
@@ -566,6 +597,11 @@ class GroupUpdate:
     def _loaded_config(self, name: str) -> ProcessGroupConfig | None:
         group = self._supervisord.process_groups.get(name)
         return group.config if group else None
+
+    def _job_runs(self, changes: list[GroupChange]) -> set[tuple[str, int]]:
+        """Return the namespec and the run ID of each scheduled job that loading would interrupt."""
+        names = (hooks.namespec for each in changes for hooks in each.running_jobs)
+        return {(name, run.run_id) for name in names if (run := self._tracker.run(name))}
 
     def _failing(self, processes: list[ProcessHooks]) -> list[ProcessHooks]:
         """Return those of the processes that should work but do not."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final
 
 from supvisors.domain.runs import SLOW_STOP_S
@@ -26,6 +26,7 @@ class Loading:
 
     Args:
         interrupted: the processes that the deployment has stopped. This object adds to the set.
+        switched_off: the namespecs of the processes that are stopped for good, and not interrupted.
         failing: returns the outdated processes of a change that should work but do not.
         now_s: returns the time on a monotonic clock.
     """
@@ -36,12 +37,14 @@ class Loading:
         changes: list[GroupChange],
         *,
         interrupted: set[ProcessHooks],
+        switched_off: Collection[str],
         failing: Callable[[GroupChange], list[ProcessHooks]],
         is_reversal: bool,
         now_s: Callable[[], float],
     ) -> None:
         self._supervisord = supervisord
         self._interrupted = interrupted
+        self._switched_off = switched_off
         self._is_reversal = is_reversal
         self._now_s = now_s
 
@@ -87,7 +90,8 @@ class Loading:
         orders = {change.order for change in batch if change.order and change.alive}
         for change in sorted(batch, key=lambda each: each.order):
             if not change.order or change.order >= max(orders, default=()):
-                self._interrupted.update(change.stop_next(is_reversal=self._is_reversal))
+                stopped = change.stop_next(is_reversal=self._is_reversal)
+                self._interrupted.update(h for h in stopped if h.namespec not in self._switched_off)
 
             # An application that stops earlier also starts later. The first number of an order is
             # the application's stop sequence.

@@ -13,7 +13,7 @@ from supvisors.core.protocol.records import ReleaseMark
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.process_info import ProcessInfo
-from supvisors.domain.runs import ProgramKind
+from supvisors.domain.runs import ProgramKind, StartMode
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.shop import HOSTS, Shop
@@ -48,7 +48,7 @@ class Releases(Shop):
             self.remove_group(host, group)
             return group, old, ""
 
-        new = f"digest-{release}-{host if self._is_templated else 'all'}"
+        new = self._digest(host, release)
         web = known.get("web", ProcessInfo(group, "web", S.STOPPED))
         ip = known.get("ip", ProcessInfo(group, "ip", S.STOPPED, kind=ProgramKind.FLOATING_ADDRESS))
         infos = [replace(web, digest=new), replace(ip, digest=new, floating_ip="192.0.2.50")]
@@ -57,6 +57,24 @@ class Releases(Shop):
 
     def deploy(self, release: str, *hosts: str, examined: Collection[str] = ()) -> None:
         self.succeed({host: [self.load(host, release)] for host in hosts}, examined)
+
+    def fail(self, release: str, *hosts: str) -> None:
+        """Revert a deployment to these hosts, which has missed the others."""
+        self._number += 1
+        changes = [(h, "shop", self._digest(h, "v1"), self._digest(h, release)) for h in hosts]
+        missed = [host for host in HOSTS if host not in hosts]
+        self.core._orchestrator.standbys.record_reversal(self._number, changes, [], missed)
+        self.run_for(2)
+
+    def load_while_off(self, host: str, release: str) -> None:
+        """Let a lost host boot with the files of a release."""
+        known = self.taps[host].known
+        known |= {k: replace(each, digest=self._digest(host, release)) for k, each in known.items()}
+        self.come_back(host)
+        self.run_for(2)
+
+    def _digest(self, host: str, release: str) -> str:
+        return f"digest-{release}-{host if self._is_templated else 'all'}"
 
     def rename(self, *hosts: str) -> None:
         self.succeed({h: [self.load(h, ""), self.load(h, "v1", "store")] for h in hosts})
@@ -223,6 +241,72 @@ def test_host_that_loads_a_reverted_release_is_reported_until_the_next_update() 
     assert shop.warnings() == ["gamma has loaded the release of shop that update 7 reverted"]
     shop.deploy("bad", "beta", "delta", examined=("gamma",))
     assert not shop.warnings()
+
+
+REVERTED_ON_GAMMA = ["gamma has loaded the release of shop that update 1 reverted"]
+
+
+@TEMPLATES
+def test_host_that_was_off_during_a_failed_update_is_reported_and_avoided(
+    is_templated: bool,
+) -> None:
+    shop = Releases(is_templated=is_templated)
+    shop.lose("gamma")
+    shop.fail("bad", "beta", "delta")
+    assert not shop.warnings()
+
+    shop.load_while_off("gamma", "bad")
+    assert shop.warnings() == REVERTED_ON_GAMMA
+    shop.lose("beta")
+    shop.run_for(3)
+    assert shop.where("shop:web") == ("delta",)
+
+
+@TEMPLATES
+def test_host_that_returns_with_the_previous_release_is_not_reported(is_templated: bool) -> None:
+    shop = Releases(is_templated=is_templated)
+    shop.lose("gamma")
+    shop.fail("bad", "beta", "delta")
+    shop.come_back("gamma")
+    shop.run_for(2)
+    assert not shop.warnings()
+
+
+def test_host_that_was_left_out_of_a_failed_update_is_reported_once_it_loads_it() -> None:
+    shop = Releases()
+    shop.fail("bad", "beta")
+    assert not shop.warnings()
+    shop.load("gamma", "bad")
+    assert shop.warnings() == REVERTED_ON_GAMMA
+
+
+@pytest.mark.parametrize(("repair", "warnings"), [("bad", []), ("v3", REVERTED_ON_GAMMA)])
+def test_failed_release_of_a_host_that_was_off_counts_until_that_release_succeeds(
+    repair: str, warnings: list[str]
+) -> None:
+    shop = Releases()
+    shop.lose("gamma")
+    shop.fail("bad", "beta", "delta")
+    shop.deploy(repair, "beta", "delta")
+    shop.load_while_off("gamma", "bad")
+    assert shop.warnings() == warnings
+
+
+def test_failed_release_on_a_standby_switches_no_program_on() -> None:
+    shop = Releases("spread")
+    demo = ProcessInfo("shop", "demo", S.STOPPED, start_mode=StartMode.BY_COMMAND)
+    for host in HOSTS:
+        infos = [*shop.taps[host].known.values(), replace(demo, digest="digest-v1-all")]
+        shop.deliver(host, shop.taps[host].add("shop", infos))
+    shop.fail("bad", "beta", "delta")
+
+    switched_on = replace(demo, start_mode=StartMode.AUTOMATIC)
+    known = [each for each in shop.taps["gamma"].known.values() if each.name != "demo"]
+    infos = [*known, switched_on, replace(switched_on, name="added")]
+    infos = [replace(each, digest="digest-bad-all") for each in infos]
+    shop.deliver("gamma", shop.taps["gamma"].add("shop", infos))
+    shop.run_for(5)
+    assert shop.where("shop:demo") == shop.where("shop:added") == ()
 
 
 @pytest.mark.slow
