@@ -10,6 +10,7 @@ import socket
 import struct
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Final
 
@@ -31,24 +32,21 @@ def is_answered(text: str) -> bool:
     The result is False for an address outside this host's subnets, and without CAP_NET_RAW.
     """
     address = ip_address(text)
-    try:
+    with suppress(OSError):
         for index, interface, is_floating in configured_addresses():
-            if is_floating or address not in interface.network:
-                continue
-            if isinstance(address, IPv4Address):
-                return _probe_with_arp(address, index)
-            return _solicit_neighbour(address, index)
-    except OSError:
-        pass
+            if not is_floating and address in interface.network:
+                return _probe(address, index)
     return False
 
 
-def _probe_with_arp(address: IPv4Address, index: int) -> bool:
+def _probe(address: IPv4Address | IPv6Address, index: int) -> bool:
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as link:
         link.bind((socket.if_indextoname(index), _ETH_P_ARP))
         interface, _, _, hardware, mac = link.getsockname()
         if hardware != _ARPHRD_ETHER:
             return False
+        if isinstance(address, IPv6Address):
+            return _solicit_neighbour(address, index, mac)
 
         # RFC 5227, section 2.1.1. The sender's address is 0.0.0.0, so no neighbour's cache changes.
         probe = struct.pack("!HHBBH6s10x4s", hardware, 0x800, 6, 4, 1, mac, address.packed)
@@ -56,7 +54,7 @@ def _probe_with_arp(address: IPv4Address, index: int) -> bool:
         return _ask(link, probe, everyone, lambda packet: packet[14:18] == address.packed)
 
 
-def _solicit_neighbour(address: IPv6Address, index: int) -> bool:
+def _solicit_neighbour(address: IPv6Address, index: int, mac: bytes) -> bool:
     def is_answer(packet: bytes) -> bool:
         return packet[0] == _ADVERTISEMENT and packet[8:24] == address.packed
 
@@ -64,8 +62,8 @@ def _solicit_neighbour(address: IPv6Address, index: int) -> bool:
         icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
         icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
 
-        # RFC 4861, section 4.3
-        solicitation = struct.pack("!B7x16s", _SOLICITATION, address.packed)
+        # RFC 4861, section 4.3, with the link-layer address to which the neighbour responds
+        solicitation = struct.pack("!B7x16sBB6s", _SOLICITATION, address.packed, 1, 1, mac)
         group = IPv6Address(_SOLICITED_NODE + address.packed[13:])
         return _ask(icmp, solicitation, (str(group), 0, 0, index), is_answer)
 
