@@ -146,3 +146,64 @@ def test_a_failed_drain_returns_and_a_move_accepts_a_smaller_standby(hosts: Host
     assert "shop:worker1 would not run afterwards" in hosts.run("move", "shop", "beta")
     assert hosts.hosts_of("shop:web") == hosts.hosts_of("shop:worker0") == ["beta"]
     assert hosts.hosts_of("shop:worker1") == []
+
+
+def test_damaged_files_stop_a_restart_and_an_update_before_they_begin(hosts: Hosts) -> None:
+    include = "[include]\nfiles = *.ini\n"
+    directories = {name: host.conf.parent for name, host in hosts.cluster.by_name.items()}
+
+    # A clean-up has removed a log directory.
+    hosts.write(shop() + program("mail", options="stdout_logfile = %(here)s/logs/mail"), "beta")
+    refusal = hosts.run("cluster", "restart", "--yes", status=1)
+    assert_mentions(refusal, "nothing was restarted", "On beta", "logs")
+    assert_mentions(hosts.run("drain", "beta"), "beta would not start again", "logs")
+
+    # The copies to both standbys were cut short.
+    hosts.write(shop(program("web", "v2")))
+    hosts.write("", "beta", "gamma")
+    assert_mentions(hosts.run(*UPDATE, status=1), "no standby left", "beta, gamma")
+
+    # The sections move to an included file, beside one that has always been empty.
+    hosts.write(include)
+    for directory in directories.values():
+        (directory / "shop.ini").write_text(shop())
+        (directory / "unused.ini").touch()
+    hosts.run(*UPDATE)
+
+    (directories["beta"] / "shop.ini").write_text("")
+    assert_mentions(hosts.run(*UPDATE, status=1), "shop.ini is empty", "delete the file")
+    assert hosts.starts() == ["web v1 alpha"]
+
+    (directories["alpha"] / "shop.ini").write_text(shop(program("web", "v2")))
+    for standby in ("beta", "gamma"):
+        (directories[standby] / "shop.ini").unlink()
+    assert "removed: shop" in hosts.run(*UPDATE)
+
+
+def test_an_update_waits_for_a_job_and_its_reversal_switches_a_program_off(hosts: Hosts) -> None:
+    def release(version: str, web: str, autostart: bool = False) -> str:
+        command = (
+            "until [ -e %(here)s/../done ]; do sleep 0.1; done; echo done >> %(here)s/../journal"
+        )
+        job = f"[program:job]\ncommand = sh -c '{command}' {version}\nschedule = 30 2 1 1 *\n"
+        return shop(web, job=job) + program("tool", options=f"autostart = {autostart}")
+
+    hosts.write(release("v1", program("web")))
+    hosts.run(*UPDATE)
+    hosts.run("start", "shop:job")
+
+    hosts.write(release("v2", program("web", "v2")))
+    output = hosts.run(*UPDATE, "--timeout", "1", status=1)
+    assert_mentions(output, "waits for the run of shop:job", "shop:job to finish its run on alpha")
+    assert hosts.starts() == ["web v1 alpha"]
+
+    # The release fails after `tool` has started.
+    crashing = "[program:web]\ncommand = sh -c 'sleep 1.5; exit 1'\n"
+    hosts.write(release("v3", crashing, autostart=True))
+    api = hosts.cluster.by_name["gamma"].rpc().supvisors
+    api.begin_deployment()
+    wait_for(lambda: "shop:job" in api.get_deployment()["waiting_for"], hosts.cluster.logs)
+    (hosts.directory / "done").touch()
+    wait_for(lambda: api.get_deployment()["state"] == "reverted", hosts.cluster.logs)
+    assert hosts.starts() == ["web v1 alpha", "done", "tool v1 alpha", "web v1 alpha"]
+    assert hosts.hosts_of("tool:tool") == []

@@ -10,25 +10,33 @@ import asyncio
 import contextlib
 import importlib.util
 import json
+import os
 import re
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+import psutil
 
 from supvisors import __version__
+from supvisors.agent.network.address_probe import is_answered
 from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
 from supvisors.agent.supervisord.tap_link import TapError
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
-from supvisors.config import ConfigProblem
+from supvisors.config import ConfigProblem, Settings
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
+from supvisors.daemon.host_addresses import owners_of
 from supvisors.daemon.late_exec import late_exec
+from supvisors.daemon.tasks import in_thread
+from supvisors.domain.notice import as_hint
 from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
 from supvisors.rules.ignored_options import ignored_options
 from supvisors.rules.section_checks import check_errors, longest_within_s
+from supvisors.rules.validation import host_address_error
 
 #: This must be shorter than the caller's timeout.
 _CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
@@ -37,6 +45,7 @@ _STDERR_LENGTH_MAX: Final = 300
 #: A rejected update names at most this many options.
 _PROBLEMS_MAX: Final = 3
 _DEFECTS_POLL_S: Final = 0.05
+_LOOKUP_TIMEOUT_S: Final = 3
 
 #: Sends an action and its keyword arguments to the plugin in supervisord.
 CallPlugin = Callable[..., Awaitable[DoneFrame]]
@@ -51,13 +60,14 @@ class HostMaintenance:
     Args:
         hello: the first frame from supervisord, with the options that this agent uses.
         describe_starts: see `RulesSource.describe_starts`.
+        settings: returns the current settings, whose hosts follow the roster.
     """
 
     def __init__(
-        self, hello: HelloFrame, describe_starts: DescribeStarts, *, is_member: bool = False
+        self, hello: HelloFrame, describe_starts: DescribeStarts, settings: Callable[[], Settings]
     ) -> None:
         self._describe_starts = describe_starts
-        self._is_member = is_member
+        self._settings = settings
         self._hello = hello
         self._check: asyncio.Task[DoneFrame] | None = None
 
@@ -70,7 +80,7 @@ class HostMaintenance:
                 self._check = asyncio.create_task(
                     _check(self._hello.conf, self._hello.classic.directory)
                 )
-            return await self._check
+            return await self._with_supervisords_errors(await self._check, do)
 
         if action != "reread":
             return await do(action)
@@ -80,12 +90,31 @@ class HostMaintenance:
         except TapError as error:  # it loads nothing, so there is no uncertain outcome to report
             return _failed(f"it cannot reread its files: {error}")
 
+    async def _with_supervisords_errors(self, checked: DoneFrame, do: CallPlugin) -> DoneFrame:
+        """Let supervisord itself find the `start_errors`, if this agent runs as another user.
+
+        That user may be unable to read the files, or to see the log directories.
+        """
+        if checked.fault or not _has_other_user(self._hello.supervisord_pid):
+            return checked
+
+        done = await do("reread", argument="preview")
+        errors = [done.text] if done.fault else []
+        return _result({**json.loads(checked.result), "start_errors": errors})
+
     async def _reread(self, do: CallPlugin) -> DoneFrame:
         done = await do("reread")
         if done.fault:
             return done
 
         read = json.loads(done.result)
+        if damaged := read.get("damaged"):  # the plugin of 3.0.0b3 does not report it
+            hint = (
+                "copy the file again, and check that the disk is not full. To remove its "
+                "programs, delete the file"
+            )
+            return DoneFrame(0, "CANT_REREAD", f"{damaged[0]}. Hint: {hint}")
+
         written = msgspec.json.decode(read["rules"], type=GroupSections)
         unread = msgspec.convert(read["unread"], list[UnreadOption])
         checks = msgspec.convert(read["checks"], GroupSections)
@@ -93,11 +122,33 @@ class HostMaintenance:
         if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
 
+        addresses = read.get("addresses", {})
+        if problem := await self._address_of_host(addresses):
+            return DoneFrame(0, "CANT_REREAD", problem)
+        read["answered"] = await _answered(addresses) if read.get("is_preview") else {}
+
         examined = await _release_defects(do)
         if examined.fault:
             return examined
         read["defects"] = json.loads(examined.result)
         return _result(self._reread_result(read, written, checks))
+
+    async def _address_of_host(self, addresses: Mapping[str, str]) -> str:
+        """Return the error about a new floating address that belongs to a host, or ''."""
+        if not addresses:
+            return ""
+
+        # A name server that is down must not block a release. The rules are validated without it.
+        lookup = in_thread(partial(owners_of, addresses.values(), self._settings()))
+        await asyncio.wait([lookup], timeout=_LOOKUP_TIMEOUT_S)
+        if not lookup.done() or isinstance(owners := lookup.result(), Exception):
+            return ""
+
+        for namespec, ip in addresses.items():
+            if ip in owners:
+                problem, fix = host_address_error(owners[ip])
+                return f"{namespec} cannot hold {ip}: {problem}. Hint: {as_hint(fix)}"
+        return ""
 
     def _reread_result(
         self, read: dict[str, Any], written: GroupSections, checks: GroupSections
@@ -129,10 +180,28 @@ class HostMaintenance:
         notes += self._describe_starts(written, modes, groups)
         within_s = longest_within_s(each for name in groups for each in checks.get(name, ()))
 
-        rules = "" if self._is_member else read["rules"]  # they would be ignored
+        rules = "" if self._settings().is_member else read["rules"]  # they would be ignored
         return msgspec.convert(
             {**read, "notes": notes, "rules": rules, "within": within_s}, RereadBody
         )
+
+
+def _has_other_user(pid: int) -> bool:
+    """Return whether this process lacks root, and another user runs the process `pid`."""
+    try:
+        return os.geteuid() not in (0, psutil.Process(pid).uids().effective)
+    except psutil.Error:  # /proc hides the processes of other users
+        return os.geteuid() != 0
+
+
+async def _answered(addresses: Mapping[str, str]) -> dict[str, str]:
+    """Return those of the floating addresses for which another machine answers, by namespec."""
+    answers = await asyncio.gather(
+        *(in_thread(partial(is_answered, ip)) for ip in addresses.values())
+    )
+    return {
+        name: addresses[name] for name, each in zip(addresses, answers, strict=True) if each is True
+    }
 
 
 async def _release_defects(do: CallPlugin) -> DoneFrame:
@@ -203,7 +272,8 @@ async def _check(conf: str, directory: str) -> DoneFrame:
     try:
         report = json.loads(out)
         findings = [_finding(each) for each in report["findings"]]
-        return _result(CheckBody(file=conf, ok=report["ok"], findings=findings))
+        fatal = [_finding(each)["text"] for each in report["findings"] if each["prevents_start"]]
+        return _result(CheckBody(file=conf, ok=report["ok"], findings=findings, start_errors=fatal))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
         stderr_tail = " ".join(errors.decode(errors="replace").split())[-_STDERR_LENGTH_MAX:]
         return _failed(f"the configuration check failed ({stderr_tail}). Hint: {hint}")
