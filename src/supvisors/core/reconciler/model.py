@@ -494,6 +494,9 @@ class Application:
             while the cluster ends or `stop --all` applies, one that must stop first. Otherwise ''.
         moving_application: another one that a drain is moving right now, otherwise ''.
         running_jobs: its scheduled jobs that have a live run. They are not among its `slots`.
+        may_leave: the programs that a drain or a `move` may stop now, or None for all of them. The
+            others wait for their clients; see `move_order.py`.
+        leaving_entries: the entries of its `requires` that a drain or a `move` is about to stop.
     """
 
     record: ApplicationRecord
@@ -503,6 +506,12 @@ class Application:
     earlier_application: str = ""
     moving_application: str = ""
     running_jobs: tuple[Slot, ...] = ()
+    may_leave: tuple[str, ...] | None = None
+    leaving_entries: tuple[str, ...] = ()
+
+    def lets_leave(self, slot: Slot) -> bool:
+        """Return whether a drain or a `move` may stop one of its programs now."""
+        return self.may_leave is None or slot.namespec in self.may_leave
 
 
 class State(StrEnum):
@@ -594,6 +603,8 @@ class Reason(StrEnum):
     ROLLING_RESTART_FAILED = "rolling_restart_failed"
     #: `subject` is an unmet entry of `requires`.
     REQUIREMENT = "requirement"
+    #: `subject` is one of the `leaving_entries`.
+    REQUIREMENT_MOVES = "requirement_moves"
 
 
 #: The reasons of a failed program that the master keeps trying to start.

@@ -128,6 +128,12 @@ PASS_PAUSE_S: Final = 600
 PASS_PAUSE_MAX_S: Final = 86_400
 
 
+def is_planned(cause: Cause) -> bool:
+    """Return whether a cause is an evacuation or a `move`, or continues one in another home."""
+    is_continued = cause.kind is CauseKind.HOME_FAILED and cause.timestamp > 0
+    return cause.kind in EVACUATIONS or cause.kind is CauseKind.MOVE or is_continued
+
+
 # --- one running program (cases 1 and 2) ---------------------------------------------------
 
 
@@ -444,7 +450,8 @@ class Moves:
 
         # A move that was decided earlier goes ahead once the slow programs have ended.
         if cause := self.delayed_cause():
-            return None if self._slow_programs(cause) else Move(cause, self._record)
+            awaits_turn = cause.kind in EVACUATIONS and self._awaits_turn()
+            return None if awaits_turn or self._slow_programs(cause) else Move(cause, self._record)
 
         # Case 3: a program keeps failing.
         for outcome, run in current_runs(self._application, self._outcomes):
@@ -544,30 +551,9 @@ class Moves:
         return cause if status is not None and status.state is State.OUTDATED else None
 
     def _slow_programs(self, cause: Cause) -> list[Slot]:
-        """Return those of `_stopped_first` that are still alive, and that the round waits for."""
-        alive = [slot for slot in self._stopped_first(cause) if slot.live_runs]
+        """Return those of `stopped_first` that are still alive, and that the round waits for."""
+        alive = [slot for slot in stopped_first(self._slots, cause) if slot.live_runs]
         return [slot for slot in alive if not is_lingering(self._cluster, slot)]
-
-    def _stopped_first(self, cause: Cause) -> list[Slot]:
-        """Return the slow programs that come first in the stop order.
-
-        They stop before the round begins, so that a failed program is retried in the meantime, and
-        an evacuation can still be cancelled.
-        """
-        # The round itself stops the quick programs, and ends the retries of the failed one. Only a
-        # program that comes before all of these in the stop order can stop early. An empty tuple is
-        # lower than any `stop_order`.
-        first_in_round: tuple[float, ...] = ()
-        for slot in self._slots:
-            is_quick = slot.live_runs and slot.stop_wait_s <= SLOW_STOP_S
-            if is_quick or slot.namespec == cause.subject:
-                first_in_round = max(first_in_round, slot.stop_order)
-
-        return [
-            slot
-            for slot in self._slots
-            if slot.rule.has_failover and slot.stop_order > first_in_round
-        ]
 
     def slow_program_outcomes(self) -> list[SlotOutcome]:
         """Return new outcomes that stop the slow programs before a move, and keep them down."""
@@ -580,7 +566,7 @@ class Moves:
         if not alive:
             return []
         waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, alive[0].namespec, cause)
-        slow = {slot.key for slot in self._stopped_first(cause)}
+        slow = {slot.key for slot in stopped_first(self._slots, cause)}
 
         changed = []
         for outcome in self._outcomes:
@@ -830,6 +816,8 @@ class Moves:
         # A drain moves one application at a time, and lets a start or stop finish first.
         if application.moving_application or any(status.state in IN_PROGRESS for status in live):
             return Stay(StayReason.NOT_ITS_TURN)
+        if self._awaits_turn():
+            return Stay(StayReason.NOT_ITS_TURN)
 
         # Before step 3, `home_leaving_outcomes()` has decided whether it must leave and can. That
         # decision is in the statuses, because hosts that are not the master show it too.
@@ -848,6 +836,11 @@ class Moves:
         cause = live[0].cause
         restarted = [outcome.slot for outcome in self._outcomes if _runs_in_next_round(outcome)]
         return cause if all_fit(self._cluster, application, restarted, cause) else None
+
+    def _awaits_turn(self) -> bool:
+        """Return whether all running programs wait for their place in the order of `requires`."""
+        live = [slot for slot in self._slots if slot.live_runs]
+        return bool(live) and not any(map(self._application.lets_leave, live))
 
     def home_leaving_outcomes(self) -> list[SlotOutcome]:
         """Return new outcomes for the programs of a colocated application that must leave its home.
@@ -928,7 +921,7 @@ class Moves:
 
         # A web server that has crashed cannot start on the drained host. It must not stay down for
         # the hours that a backup may take.
-        if any(_is_down_without_host(outcome) for outcome in self._outcomes):
+        if any(is_down_without_host(outcome) for outcome in self._outcomes):
             return ""
 
         for job in self._application.running_jobs:
@@ -1014,6 +1007,24 @@ class Moves:
         return None
 
 
+def stopped_first(slots: Sequence[Slot], cause: Cause) -> list[Slot]:
+    """Return the slow programs that come first in the stop order.
+
+    They stop before the round begins, so that a failed program is retried in the meantime, and
+    an evacuation can still be cancelled.
+    """
+    # The round itself stops the quick programs, and ends the retries of the failed one. Only a
+    # program that comes before all of these in the stop order can stop early. An empty tuple is
+    # lower than any `stop_order`.
+    first_in_round: tuple[float, ...] = ()
+    for slot in slots:
+        is_quick = slot.live_runs and slot.stop_wait_s <= SLOW_STOP_S
+        if is_quick or slot.namespec == cause.subject:
+            first_in_round = max(first_in_round, slot.stop_order)
+
+    return [slot for slot in slots if slot.rule.has_failover and slot.stop_order > first_in_round]
+
+
 def required_programs_work(outcomes: Sequence[SlotOutcome]) -> bool:
     """Return whether each required program works, or is not meant to run."""
     return all(outcome.is_healthy for outcome in outcomes if outcome.slot.rule.required)
@@ -1090,7 +1101,7 @@ def _may_work(outcome: SlotOutcome) -> bool:
     return outcome.own_status.state in IN_PROGRESS and not has_failed and not slot.unmet
 
 
-def _is_down_without_host(outcome: SlotOutcome) -> bool:
+def is_down_without_host(outcome: SlotOutcome) -> bool:
     """Return whether a program that was not in a crash loop is down, and fits on no host."""
     run = outcome.slot.run
     was_working = run is not None and run.has_started and not run.is_retry
