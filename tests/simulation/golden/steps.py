@@ -2,7 +2,7 @@
 
 In each step a host advances every run by one phase: a start command makes it STARTING, then it is
 RUNNING, and then an init job completes. When nothing else changes, the clock jumps to the next
-deadline. The fields `earlier_application` and `moving_application` keep their values.
+deadline. The fields of `Application` that depend on other applications keep their values.
 
 A readiness check passes one step after RUNNING, unless the input gives a `health_reason`.
 """
@@ -14,7 +14,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from supvisors.agent.dump import Dump
-from supvisors.core.explain.predicted_requires import resolve
+from supvisors.core.explain.predicted_requires import PredictedRequirements
 from supvisors.core.protocol.records import Assignment, Cause, Departure, RunRecord
 from supvisors.core.reconciler.model import (
     Application,
@@ -39,7 +39,9 @@ Reconcile = Callable[[Cluster, Application], Result]
 def step(dump: Dump) -> tuple[list[Result], Dump]:
     """Return the results for a dump, and the dump after the hosts have reacted to them."""
     cluster = dump.cluster
-    dump = replace(dump, applications=tuple(resolve(cluster, dump.applications, reconcile)))
+    resolved = {each.record.name: each for each in dump.applications}
+    PredictedRequirements(dump.applications, reconcile).update(cluster, resolved, list(resolved))
+    dump = replace(dump, applications=tuple(resolved.values()))
     results = [reconcile(cluster, application) for application in dump.applications]
     applications = tuple(
         replace(

@@ -45,9 +45,10 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.move_order import MoveOrder, is_moving
 from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
-from supvisors.core.reconciler.requires import ITERATIONS_MAX
+from supvisors.core.reconciler.requires import ITERATIONS_MAX, without_planned_stops
 from supvisors.core.reconciler.runs import is_same_run
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
@@ -117,6 +118,7 @@ class ControlLoop:
         self._is_queue_sorted = True
         self._deadlines: list[tuple[float, Key]] = []
         self._busy: dict[_Activity, dict[str, None]] = {}
+        self._move_order = MoveOrder()
 
         #: By host: the slots whose runs are there, and those of them that are pending.
         self._on_host: defaultdict[str, dict[Key, None]] = defaultdict(dict)
@@ -207,14 +209,15 @@ class ControlLoop:
         self, name: str, keys: Iterable[Key], extra: Sequence[DesiredState] = ()
     ) -> Application:
         """Return the input of `reconcile()` for the given programs of an application."""
-        return Application(
+        application = Application(
             self._slots.record(name),
             self._slots.application_rule(name),
             tuple(self.slot(key, extra) for key in keys),
             self._slots.is_managed(name),
             self._earlier_application(name),
-            next((each for each in self._busy.get((_MOVING, 0, 0), ()) if each != name), ""),
+            self._move_order.awaited(name, self._busy.get((_MOVING, 0, 0), ())),
         )
+        return self._move_order.complete(application, self.requirements.index)
 
     @property
     def has_slots(self) -> bool:
@@ -370,7 +373,7 @@ class ControlLoop:
             self._is_queue_sorted = True
 
         budget = SLOTS_PER_ITERATION
-        while (self._queue or self._release_throttled()) and budget > 0:
+        while (self._queue or self._plan_moves() or self._release_throttled()) and budget > 0:
             _, name = heapq.heappop(self._queue)
             self._groups[name].is_queued = False
             self._groups[name].evaluations += 1
@@ -405,12 +408,12 @@ class ControlLoop:
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
         application = self.application(name, sorted([*dirty, *self._sample(name, dirty, None)]))
-        result = reconcile_with_jobs(cluster, application)
+        result = reconcile_with_jobs(cluster, without_planned_stops(application))
 
         # A change of the record can affect every slot, so a sample is not enough.
         if result.record != application.record:
             application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
-            result = reconcile_with_jobs(cluster, application)
+            result = reconcile_with_jobs(cluster, without_planned_stops(application))
 
         has_changed = False
         for outcome in result.outcomes:
@@ -437,6 +440,17 @@ class ControlLoop:
         name = application_of(key[1])
         self._groups[name].dirty[key] = None
         self._enqueue(name)
+
+    def _plan_moves(self) -> bool:
+        """Requeue the applications whose place in a drain has changed; return whether any has.
+
+        The queue must be empty, because the plan needs the current outcomes of all applications.
+        """
+        for name in self._move_order.plan(self.requirements.index):
+            for outcome in self.of_application(name):
+                if is_moving(outcome.status):
+                    self._mark_dirty(outcome.slot.key)
+        return bool(self._queue)
 
     def _pending_count(self) -> int:
         return sum(
@@ -545,8 +559,8 @@ class ControlLoop:
         limit = max((first.status.cause.at_a_time for first in firsts), default=0)
         sampled: dict[Key, Hashable] = {}
         for (class_, keys), first in zip(group.classes.items(), firsts, strict=True):
-            is_moving = first.status.cause.kind in EVACUATIONS and first.status.state in UNSETTLED
-            is_all = rule.is_colocated or first.slot.rule.apart or (is_moving and rule.is_spread)
+            is_drained = first.status.cause.kind in EVACUATIONS and first.status.state in UNSETTLED
+            is_all = rule.is_colocated or first.slot.rule.apart or (is_drained and rule.is_spread)
             size = len(keys) if is_all else max(limit, group.sample_sizes.get(class_, 1))
             if pending is not None and first.status.reason is Reason.THROTTLED:
                 size = max(size, self._room(pending, *_limit_of(first)))
@@ -649,6 +663,9 @@ class ControlLoop:
         group = self._groups[name]
         statuses = [outcome.status for outcome in self.samples(name)]
         self._note_dependencies(name, application, statuses)
+        if name in self._move_order or any(map(is_moving, statuses)):
+            outcomes = group.outcomes.values()
+            self._move_order.record(name, application.rule, outcomes, self.requirements.index)
 
         activities = set(filter(None, (self._activity(application, each) for each in statuses)))
         if activities == group.activities:

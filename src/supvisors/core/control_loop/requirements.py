@@ -256,7 +256,7 @@ def _is_due(outcome: SlotOutcome) -> bool:
     run = outcome.slot.run
     return (
         status.state in (State.STARTABLE, State.OUTDATED)
-        or status.reason in (Reason.REQUIREMENT, Reason.NOT_READY)
+        or status.reason in (Reason.REQUIREMENT, Reason.REQUIREMENT_MOVES, Reason.NOT_READY)
         or (run is not None and run.phase is Phase.PENDING)
     )
 

@@ -13,7 +13,7 @@ from typing import Final
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import command_texts, texts
-from supvisors.core.explain.predicted_requires import requirements_of, resolve
+from supvisors.core.explain.predicted_requires import PredictedRequirements
 from supvisors.core.explain.predicted_update import PlannedUpdate, UpdatedSlots
 from supvisors.core.explain.standbys import DEFECT_TEXTS
 from supvisors.core.protocol.records import CauseKind, Key
@@ -37,6 +37,7 @@ from supvisors.core.reconciler.model import (
     Status,
     Unmet,
 )
+from supvisors.core.reconciler.move_order import MoveOrder
 from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.permits import depends_on_master
 from supvisors.core.reconciler.placement import defects_of, drawbacks_of
@@ -314,10 +315,14 @@ class _Simulation:
 
         self._applications = {each.record.name: each for each in applications}
         self._outcomes: dict[str, Sequence[SlotOutcome]] = {}
-        #: The applications in progress, and whether a drain is moving them.
-        self._busy: dict[str, bool] = {}
-        #: Those of them that are in progress for `start --all` or `stop --all`.
+        #: The applications in progress, and those of them that a drain is moving.
+        self._busy: set[str] = set()
+        self._moving: dict[str, None] = {}
+        #: Those that are in progress for `start --all` or `stop --all`.
         self._in_sequence: set[str] = set()
+        #: The applications that may still change, and those of them that only wait for a drain.
+        self._unsettled: set[str] = set()
+        self._queued: set[str] = set()
         self._was_running = self.running()
         #: The single-instance programs that have an outdated or unfit host, before any command.
         self._with_drawbacks = {
@@ -327,14 +332,15 @@ class _Simulation:
             if not slot.replica and drawbacks_of(each, slot)
         }
 
-        # `resolve` needs all slots of the applications on either side of a `requires`.
-        linked = set(requirements_of(applications).applications)
-        linked.update(a.record.name for a in applications for s in a.slots if s.rule.requires)
+        self._requirements = PredictedRequirements(applications, reconcile_with_jobs)
+        self._move_order = MoveOrder()
+
+        # Both need all slots of the applications on either side of a `requires`.
         self._idle = {
             name: _IdleSlots()
             for name, each in self._applications.items()
             if len(each.slots) > ORDERED_SLOTS_MAX
-            if not each.rule.is_colocated and name not in linked
+            if not each.rule.is_colocated and not self._requirements.index.involves(name)
         }
 
     def managed_slots(self) -> Iterator[Slot]:
@@ -397,24 +403,52 @@ class _Simulation:
 
     def _commands(self) -> Iterator[PlannedCommand]:
         step = 1
-        names = list(self._applications)
-        while names:
-            resolved = resolve(
-                self._cluster, list(self._applications.values()), reconcile_with_jobs
-            )
-            self._applications = {each.record.name: each for each in resolved}
-            names.sort(key=lambda name: self._order.get(name, ()))
+        changed = set(self._applications)
+        while changed or self._unsettled:
+            # A drain can have hundreds of applications, which would each be evaluated in each step.
+            due = changed | (self._unsettled - self._queued)
+            due |= self._requirements.update(self._cluster, self._applications, due)
 
-            before = dict(self._applications), dict(self._busy)
-            commands = [command for name in names for command in self._reconcile(name, step)]
+            busy = set(self._busy), set(self._moving)
+            changed = set()
+            commands = []
+            for name in self._evaluation_order(due):
+                before = self._applications[name]
+                commands += self._reconcile(name, step)
+                if self._applications[name] != before:
+                    changed.add(name)
             yield from commands
             step += bool(commands)
 
-            names = [name for name, outcomes in self._outcomes.items() if _may_change(outcomes)]
-            names += (n for n, each in self._applications.items() if each != before[0][n])
-            names = sorted(set(names))
-            if before == (self._applications, self._busy) and not self._skip_to_deadline():
-                return
+            changed.update(self._plan_moves())
+            is_stable = not changed and busy == (self._busy, set(self._moving))
+            if is_stable:
+                if not self._skip_to_deadline():
+                    return
+                changed = set(self._unsettled)
+
+    def _evaluation_order(self, due: Set[str]) -> Iterator[str]:
+        """Yield the applications of one step. The turn of a queued one comes during that step."""
+
+        def place(name: str) -> tuple[tuple[int, ...], str]:
+            return self._order.get(name, ()), name
+
+        def drain_place(name: str) -> tuple[int, str]:
+            return self._applications[name].rule.start_sequence, name
+
+        queued = sorted(self._queued, key=drain_place)
+        yield from sorted(due - self._queued, key=place)
+        for name in queued:
+            if name in due or not self._move_order.awaited(name, self._moving):
+                yield name
+
+    def _plan_moves(self) -> list[str]:
+        """Give the applications their places in a drain; return those whose input has changed."""
+        index = self._requirements.index
+        names = self._move_order.plan(index)
+        for name in names:
+            self._applications[name] = self._move_order.complete(self._applications[name], index)
+        return names
 
     def _skip_to_deadline(self) -> bool:
         statuses = (each.status for outcomes in self._outcomes.values() for each in outcomes)
@@ -467,7 +501,7 @@ class _Simulation:
             ahead = (each for each in self._in_sequence if self._order[each] < self._order[name])
             earlier = min(ahead, default=earlier)
 
-        moving = next((each for each, moves in self._busy.items() if moves and each != name), "")
+        moving = self._move_order.awaited(name, self._moving)
         return replace(application, earlier_application=earlier, moving_application=moving)
 
     def _record_progress(self, name: str, outcomes: tuple[SlotOutcome, ...]) -> None:
@@ -475,14 +509,26 @@ class _Simulation:
         self._outcomes[name] = outcomes
         causes = {each.status.cause.kind for each in outcomes if each.status.state in IN_PROGRESS}
 
-        if causes:
-            self._busy[name] = not causes.isdisjoint(EVACUATIONS)
+        if causes.isdisjoint(EVACUATIONS):
+            self._moving.pop(name, None)
         else:
-            self._busy.pop(name, None)
+            self._moving[name] = None
 
-        self._in_sequence.discard(name)
-        if CauseKind.START_ALL in causes or CauseKind.STOP_ALL in causes:
-            self._in_sequence.add(name)
+        unsettled = [each.status for each in outcomes if _may_change(each.status)]
+        is_queued = all(each.cause.kind in EVACUATIONS for each in unsettled)
+        for names, is_member in (
+            (self._busy, bool(causes)),
+            (self._in_sequence, CauseKind.START_ALL in causes or CauseKind.STOP_ALL in causes),
+            (self._unsettled, bool(unsettled)),
+            (self._queued, bool(unsettled) and is_queued and not causes),
+        ):
+            if is_member:
+                names.add(name)
+            else:
+                names.discard(name)
+
+        rule = self._applications[name].rule
+        self._move_order.record(name, rule, outcomes, self._requirements.index)
 
     def _execute(self, before: Slot, outcome: SlotOutcome) -> Slot:
         """Simulate the commands for one program or replica, and return it with the new reports.
@@ -549,11 +595,9 @@ class _Simulation:
         return hosts
 
 
-def _may_change(outcomes: Sequence[SlotOutcome]) -> bool:
-    """Return whether any program is still starting or stopping, or waits for room or `requires`."""
-    return any(
-        each.status.state in UNSETTLED or each.status.reason in _OBSTACLES for each in outcomes
-    )
+def _may_change(status: Status) -> bool:
+    """Return whether a program is still starting or stopping, or waits for room or `requires`."""
+    return status.state in UNSETTLED or status.reason in _OBSTACLES
 
 
 def _after_success(slot: Slot, run: Run) -> Run:

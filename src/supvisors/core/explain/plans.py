@@ -241,6 +241,8 @@ def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
         # The line about a store that this plan starts makes one for each of its clients needless.
         if status.reason is Reason.REQUIREMENT and status.subject not in own:
             yield f"{name} requires {status.subject}, which {describe_entry(status.subject)}"
+        elif status.reason is Reason.REQUIREMENT_MOVES and status.subject not in own:
+            yield f"{name} requires {status.subject}, which moves first"
         elif status.reason is Reason.FENCING:
             yield f"waiting until the copy on {status.subject} must have stopped itself"
         elif _is_awaited_job(plan.slots[key]):

@@ -174,6 +174,10 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         _WHY,
     ),
     (State.WAITING, Reason.REQUIREMENT): ("it requires {subject}, which {entry}", _WHY),
+    (State.WAITING, Reason.REQUIREMENT_MOVES): (
+        "it requires {subject}, and starts when that has moved ({cause})",
+        _WHY,
+    ),
     (State.WAITING, Reason.PROGRAM_STOPPING): ("it waits for {subject} to stop", _WHY),
     (State.STARTABLE, Reason.NONE): ("it is due to start ({cause})", ""),
     (State.STARTABLE, Reason.THROTTLED): (

@@ -16,8 +16,8 @@
           commands.py          Derive the messages for the hosts.
 
 `draft.py` holds the outcomes between the steps, and `rolling_restarts.py` takes part in steps 3
-and 4. `requires.py` is not a step: the caller uses it to prepare the input. These modules answer
-questions that several steps ask:
+and 4. `requires.py` and `move_order.py` are not steps: the caller uses them to prepare the input.
+These modules answer questions that several steps ask:
 
     runs.py        Is this run superseded? Has it crashed, or did an operator stop it?
     failures.py    Has this program failed, and does the master try it again?

@@ -25,6 +25,8 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.moves import is_planned
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.reconciler.runs import is_lingering, restart_cause
 from supvisors.domain.immutable import replace
 from supvisors.domain.rules import StartingFailureStrategy
@@ -171,11 +173,21 @@ class _Gate:
         if application and cause.kind in AUTOMATIC_STARTS:
             return Status(State.WAITING, Reason.EARLIER_APPLICATION, application, cause)
 
-        # An entry of its `requires` is not met.
-        unmet = slot.first_unmet
-        if unmet is not None and outcome.status.state is State.STARTABLE:
+        if outcome.status.state is State.STARTABLE:
+            return self._requirement_status(slot, cause)
+        return None
+
+    def _requirement_status(self, slot: Slot, cause: Cause) -> Status | None:
+        """Return the status of a start that an entry of its `requires` holds back, or None."""
+        if (unmet := slot.first_unmet) is not None:
             state = State.WAITING if unmet.is_expected else State.BLOCKED
             return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
+
+        # It has stopped so that the entry can move, and would lose it again in a moment.
+        if self._application.leaving_entries and is_planned(cause):
+            for entry in entries_of(slot.namespec, slot.rule):
+                if entry in self._application.leaving_entries:
+                    return Status(State.WAITING, Reason.REQUIREMENT_MOVES, entry, cause)
         return None
 
     def _applies_to(self, outcome: SlotOutcome) -> bool:

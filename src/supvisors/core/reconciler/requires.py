@@ -14,6 +14,7 @@ from typing import Final
 from supvisors.core.protocol.records import CauseKind, RunRecord
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
+    Application,
     Cluster,
     HostState,
     Slot,
@@ -59,6 +60,16 @@ def entries_of(namespec: str, rule: ProcessRule) -> list[str]:
     application = application_of(namespec)
     entries = (application + each if each.startswith(":") else each for each in rule.requires)
     return [entry for entry in entries if entry != namespec]
+
+
+def without_planned_stops(application: Application) -> Application:
+    """Return the input from which the standings of an application are predicted.
+
+    A program leaves its host only while its entries are met. A predicted move would make the
+    entries within its own application unmet, and thereby prevent itself. The stops of a drain or a
+    `move` therefore count only once the master has requested them.
+    """
+    return replace(application, may_leave=())
 
 
 def process_standing(host: HostState, health: HealthState, *, is_running: bool) -> Standing:
@@ -169,6 +180,8 @@ class Requirements:
         #: By application, its programs, grouped by `_importance` and by standing.
         self._members: dict[str, dict[tuple[int, Standing], dict[str, None]]] = {}
         self._ready: dict[tuple[str, str], set[str]] = {}
+        #: By application and section, the same processes whatever their standing, except DOWN.
+        self._peers: dict[tuple[str, str], set[str]] = {}
         self._awaited: dict[str, set[str]] = {}
         self._depths: dict[str, int] = {}
 
@@ -188,6 +201,10 @@ class Requirements:
         self._awaited.clear()
         self._depths.clear()
         return True
+
+    def involves(self, application: str) -> bool:
+        """Return whether an application has entries, or is named by one."""
+        return application in self._entries or application in self.applications
 
     def put(
         self, namespec: str, replica: str, standing: Standing | None, section: str
@@ -215,6 +232,11 @@ class Requirements:
             program.ready_peers = self._ready.setdefault((application, section), set())
             if program.standing is Standing.MET:
                 program.ready_peers.add(namespec)
+            peers = self._peers.setdefault((application, section), set())
+            if program.standing in (None, Standing.DOWN):
+                peers.discard(namespec)
+            else:
+                peers.add(namespec)
 
         return {entry: old for entry, old in before.items() if self.of(entry) is not old}
 
@@ -249,6 +271,17 @@ class Requirements:
             if standing is Standing.MET or not all(self._programs[n].ready_peers for n in names):
                 return names
         return []
+
+    def entries_met_by(self, slot: Slot) -> list[str]:
+        """Return the entries that are unmet while a single-instance program is down."""
+        application = application_of(slot.namespec)
+        entries = [slot.namespec]
+
+        lowest, _ = min(self._members.get(application) or [(0, Standing.DOWN)])
+        has_peers = len(self._peers.get((application, slot.program), ())) > 1
+        if _importance(self._program_rule(slot.namespec)) == lowest and not has_peers:
+            entries.append(application)
+        return [entry for entry in entries if entry in self.dependents]
 
     def complete(self, slot: Slot) -> Slot:
         """Return the slot of a dependent with its `unmet` entries and its `requires_depth`."""

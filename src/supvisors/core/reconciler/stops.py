@@ -8,7 +8,8 @@ from typing import Final
 from supvisors.core.protocol.records import Cause, CauseKind
 from supvisors.core.reconciler.draft import Draft
 from supvisors.core.reconciler.model import IN_PROGRESS, Slot, State
-from supvisors.core.reconciler.moves import EVACUATIONS, all_fit
+from supvisors.core.reconciler.moves import EVACUATIONS, all_fit, is_planned
+from supvisors.core.reconciler.requires import entries_of
 
 #: The commands that name programs, and not their whole application.
 _PROGRAM_COMMANDS: Final = frozenset({CauseKind.STOP, CauseKind.RESTART, CauseKind.SCALE})
@@ -72,9 +73,14 @@ def _has_turn(draft: Draft, slot: Slot, cause: Cause, busy: Sequence[Slot]) -> b
     application = draft.application
     is_evacuation = cause.kind in EVACUATIONS
 
-    # A drain moves one application at a time.
+    # A drain moves one application at a time, together with its clients.
     if is_evacuation and application.moving_application:
         return False
+    if is_planned(cause) and not application.lets_leave(slot):
+        return False
+
+    if is_planned(cause) and _is_awaited(draft, slot, busy):
+        return True
 
     # A rolling restart has its own limit. Everything else replaces one program at a time.
     if len(busy) < max(1, cause.at_a_time):
@@ -89,6 +95,19 @@ def _has_turn(draft: Draft, slot: Slot, cause: Cause, busy: Sequence[Slot]) -> b
     # It must not take the room of the programs that were stopped before it.
     moving = [other for other in busy if not other.active_run and not other.desired.is_unwanted]
     return all_fit(draft.cluster, application, [*moving, slot], cause)
+
+
+def _is_awaited(draft: Draft, slot: Slot, busy: Sequence[Slot]) -> bool:
+    """Return whether a program must stop before the clients that have stopped can start again.
+
+    An entry moves only when all its clients are down, so they cannot be replaced one at a time.
+    """
+    leaving = draft.application.leaving_entries
+    if any(entry in leaving for entry in entries_of(slot.namespec, slot.rule)):
+        return True
+
+    states = (draft.outcome_of(other).status.state for other in busy)
+    return slot.namespec in leaving and all(state is State.WAITING for state in states)
 
 
 def _are_related(one: Slot, other: Slot) -> bool:
