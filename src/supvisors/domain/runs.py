@@ -313,6 +313,7 @@ class Run:
             had worked. It keeps its value when the run ends.
         is_memory_restart: its current process replaces one that has exceeded its memory limit.
         suspended_ns: since when it is suspended for lack of a permit, in POSIX ns, otherwise 0.
+        had_free_port: no server had the port of its `tcp` or `http` check when it began.
     """
 
     incarnation: str
@@ -339,6 +340,7 @@ class Run:
     is_memory_restart: bool = False
     fence_change: int = 0
     suspended_ns: int = 0
+    had_free_port: bool = False
 
     @property
     def execution_id(self) -> ExecutionId:
@@ -400,6 +402,7 @@ class RunCommand:
     Attributes:
         failures: the initial value of this field of `Run`.
         fence_change: numbers the `self_fence` commands for the run, from 1.
+        needs_free_port: the start fails if another server has the port of the health check.
     """
 
     incarnation: str
@@ -409,6 +412,7 @@ class RunCommand:
     self_fence_s: int = 0
     failures: int = 0
     fence_change: int = 0
+    needs_free_port: bool = False
 
 
 @immutable

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
@@ -103,6 +105,29 @@ def test_an_update_that_would_leave_a_program_down_is_refused(hosts: Hosts) -> N
     hosts.write(shop(in_release + "requires = :unpack\n", unpack=job))
     assert "warning: shop:web may not start with its new definition" in hosts.run(*UPDATE)
     assert hosts.starts() == ["web v1 alpha", "web v2 alpha"]
+
+
+def test_a_drain_fails_for_an_earlier_listener_unless_the_old_host_had_one(hosts: Hosts) -> None:
+    # All hosts share one network, so this server is on each of them.
+    with socket.socket() as server:
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.bind(("127.0.0.1", 0))
+        port = server.getsockname()[1]
+        hosts.write(shop(program("web", "v2", f"readiness = tcp={port}")))
+        with ThreadPoolExecutor() as pool:
+            update = pool.submit(hosts.run, *UPDATE)
+            wait_for(lambda: "web v2 alpha" in hosts.starts(), "the start of the new release")
+            server.listen()
+            update.result()
+
+        output = hosts.run("drain", "alpha", "--yes", status=1)
+        assert_mentions(output, "went back", f"listens on port {port}")
+        assert hosts.starts()[1:] == ["web v2 alpha", "web v2 alpha"]
+
+        # It now works on alpha behind a server that was there before it, as behind a proxy.
+        hosts.run("undrain", "alpha")
+        hosts.run("drain", "alpha", "--yes")
+        assert hosts.hosts_of("shop:web") == ["beta"]
 
 
 def test_a_release_never_runs_under_the_placement_of_the_other(hosts: Hosts) -> None:

@@ -110,6 +110,7 @@ class CommandSender:
                 run.latest_self_fence_s,
                 run.failures if command.action == "start" else 0,
                 run.fence_change,
+                run.needs_free_port,
             ),
             is_void=lambda: self._command(identity) is None,
         )

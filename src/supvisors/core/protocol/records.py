@@ -325,6 +325,7 @@ class RunRecord:
         previous_address: the host of the copy that it replaces, if that is another host.
         probation_s: the `healthy_s` of its cause until it has been ready for that long, then 0.
         departure: where it returns to if its start fails; see `reconciler/returns.py`.
+        needs_free_port: see `RunCommand`, and the same module.
     """
 
     address: str
@@ -356,6 +357,7 @@ class RunRecord:
     fence_change: Count = 0
     is_fence_suspended: bool = False
     departure: Departure | None = None
+    needs_free_port: bool = False
 
     @property
     def latest_self_fence_s(self) -> int:

@@ -67,6 +67,36 @@ def next_departure(
     return departure_for(application, slot, cause)
 
 
+def needs_free_port(
+    cluster: Cluster,
+    application: Application,
+    slot: Slot,
+    cause: Cause,
+    host: str,
+    *,
+    is_retry: bool,
+) -> bool:
+    """Return whether a program's start on `host` must fail if its port already has a server.
+
+    That server would pass the health check, and the drain or `move` would seem to succeed. If
+    the port had a server where the program last worked too, the check is meant to reach it.
+    """
+    assignment = slot.assignment
+    if assignment is None or cause.kind not in _PLANNED or not cause.timestamp:
+        return False
+
+    departure = departure_for(application, slot, cause)
+    origin = departure.address if departure is not None else assignment.worked_on
+    report = slot.reports.get(origin)
+    if origin == host or report is None or report.run is None or not report.run.had_free_port:
+        return False
+
+    # The server may be a proxy that had merely started late on the other host. A program that has
+    # tried all hosts and cannot return must therefore not stay down for it.
+    can_return = departure is not None and cluster.host(origin).accepts_starts
+    return can_return or not is_retry or assignment.run.cause.timestamp != cause.timestamp
+
+
 def is_arriving(slot: Slot, run: RunRecord) -> bool:
     """Return whether a drain or a `move` has yet to get a program to work on a run's host."""
     departure = run.departure

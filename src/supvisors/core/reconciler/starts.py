@@ -21,7 +21,7 @@ from supvisors.core.reconciler.move_after import with_times
 from supvisors.core.reconciler.observe import as_replaced, with_self_fence
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import pending_reserve
-from supvisors.core.reconciler.returns import next_departure
+from supvisors.core.reconciler.returns import needs_free_port, next_departure
 from supvisors.domain.immutable import replace
 
 
@@ -93,6 +93,9 @@ def _with_new_run(
         probation_s=0 if slot.rule.wait_exit else attempt.cause.healthy_s,
         previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
         departure=next_departure(cluster, application, slot, attempt.cause, host),
+        needs_free_port=needs_free_port(
+            cluster, application, slot, attempt.cause, host, is_retry=attempt.is_retry
+        ),
     )
     run = with_self_fence(cluster, slot, run, slot.wanted_self_fence_s)
 

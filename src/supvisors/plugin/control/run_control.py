@@ -34,6 +34,7 @@ from supvisors.plugin.config.failover_rules import read_group_rules
 from supvisors.plugin.config.own_instance import state_dir_conflict
 from supvisors.plugin.config.rule_sections import checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job
+from supvisors.plugin.control.checked_ports import CheckedPorts, PortState
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.control.notify_socket import NotifySocket
@@ -104,6 +105,11 @@ _REJECTIONS: Final = {
     ),
 }
 
+_PORT_TAKEN: Final = (
+    "another server listens on port {0}, and would pass the health check in its place. Hint: "
+    "find it with 'ss -ltnp sport = :{0}', and stop it"
+)
+
 
 @dataclass
 class _Remainder:
@@ -167,6 +173,7 @@ class RunControl:
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
         self.suspension = Suspension(guard, self.tracker, self.fence_guards, socket_directory)
         self._start_retries = StartRetries(self.tracker)
+        self._ports = CheckedPorts(self.tracker)
         self._guard = guard
         self._supervisord: Supervisor  # set by `begin`
         self._has_begun = False
@@ -428,6 +435,9 @@ class RunControl:
         spawns = hooks.spawns
         error = "Supervisor did not spawn the process"
         try:
+            port = self._examine_port(hooks)
+            if port and command is not None and command.needs_free_port:
+                raise self.start_fault(_PORT_TAKEN.format(port))
             yield
         except (RPCError, ValueError) as failure:
             text = str(failure)
@@ -439,6 +449,16 @@ class RunControl:
             if hooks.spawns == spawns:
                 self.tracker.gave_up(hooks.namespec, error)
                 self._check_gone(hooks.namespec)
+
+    def _examine_port(self, hooks: ProcessHooks) -> int:
+        """Test the checked port of a run that has begun; return it if it is taken, or else 0."""
+        state = self._guard.wrap(self._ports.examine, PortState.UNKNOWN)(hooks.group, hooks.process)
+        if state is PortState.FREE:
+            self.tracker.note_free_port(hooks.namespec)
+        if state is not PortState.TAKEN:
+            return 0
+        endpoint = self._ports.endpoint_of(hooks.group, hooks.process)
+        return endpoint.port if endpoint is not None else 0
 
     def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
         self.detect_shutdown()
@@ -540,7 +560,9 @@ class RunControl:
             hooks.namespec, has_failover=bool(sections_of(group.config))
         )
 
-        if rejection in (Rejection.STOPPED, Rejection.DISABLED):
+        if rejection is None:
+            self._examine_port(hooks)
+        elif rejection in (Rejection.STOPPED, Rejection.DISABLED):
             done = "stopped" if rejection is Rejection.STOPPED else "disabled"
             self._guard.log(
                 "info",

@@ -40,6 +40,22 @@ def with_loaded_checks(instruction: Instruction, checks: LoadedChecks) -> Instru
     return instruction
 
 
+def checked_target(instruction: Instruction, checks: LoadedChecks) -> str:
+    """Return the unexpanded target of a program's `tcp` or `http` check, or ''.
+
+    The readiness check comes first. The plugin knows a liveness check only from a loaded section.
+    """
+    values = checks.values
+    if instruction.readiness == UNNAMED_CHECK:
+        readiness = _attributes(values.get("readiness", ""))
+    else:
+        kind, _, target = instruction.readiness.partition(" ")
+        readiness = {kind: target}
+
+    found = (readiness, _attributes(values.get("liveness", "")))
+    return next((each[kind] for each in found for kind in ("tcp", "http") if kind in each), "")
+
+
 def _attributes(value: str) -> dict[str, str]:
     try:
         words = check_arguments(value)

@@ -275,7 +275,8 @@ class ProgramTable:
     def begin_successor(self, program: Program, run: Run) -> None:
         """Begin the run with which the master would replace an ended one."""
         successor = self.local_run(program, run.origin, run.generation)
-        self.begin(program.namespec, replace(successor, round=run.round, has_started=True))
+        successor = replace(successor, round=run.round, had_free_port=run.had_free_port)
+        self.begin(program.namespec, replace(successor, has_started=True))
 
     def update(self, program: Program, **fields: Any) -> None:
         """Change fields of the program's last run."""

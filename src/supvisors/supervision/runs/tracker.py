@@ -225,6 +225,10 @@ class RunTracker:
         self.programs.begin(namespec, self.programs.local_run(program, Origin.AUTOSTART))
         return None
 
+    def note_free_port(self, namespec: str) -> None:
+        """Record that a run has begun with no server on the port of its health check."""
+        self.programs.update(self.programs.get(namespec), had_free_port=True)
+
     def respawn(self, namespec: str) -> bool:
         """Return whether Supervisor may spawn the program again, for `autorestart` or a retry.
 
