@@ -694,11 +694,11 @@ class ControlLoop:
         for outcome in self.samples(name):
             if outcome.status.reason is Reason.THROTTLED:
                 self._throttled.setdefault(_limit_of(outcome), OrderedDict())[name] = None
-        if any(each.state in IN_PROGRESS or each.state is State.OUTDATED for each in statuses):
-            for other in filter(
-                None, (application.earlier_application, application.moving_application)
-            ):
-                self._groups[other].held_up[name] = None
+        states = {each.state for each in statuses}
+        if application.earlier_application and not states.isdisjoint(UNSETTLED):
+            self._groups[application.earlier_application].held_up[name] = None
+        if application.moving_application and State.OUTDATED in states:
+            self._groups[application.moving_application].held_up[name] = None
         self._not_held_up.pop(name, None)
         due = (each for each in statuses if each.state in _DUE or each.reason is Reason.REQUIREMENT)
         if any(each.cause.kind in AUTOMATIC_STARTS for each in due):

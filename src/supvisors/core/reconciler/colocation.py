@@ -12,6 +12,7 @@ from supvisors.core.reconciler.attempts import next_attempt, start_cause
 from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import Application, Cluster, Slot, SlotOutcome, State
 from supvisors.core.reconciler.moves import keeps_home_while_down
+from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.status import own_status, status_of_runs
 from supvisors.domain.immutable import replace
 from supvisors.domain.runs import Phase
@@ -19,9 +20,42 @@ from supvisors.domain.runs import Phase
 
 def confine(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> list[Slot]:
     """Restrict each program to the application's home, which is chosen if necessary."""
+    if home := _stranded_on(cluster, application, slots):
+        slots = [replace(slot, returned_to=home) for slot in slots]
+
     confined = _in_home(cluster, application, slots)
     displaced = _displaced(cluster, application, [slot for slot in confined if not slot.live_runs])
     return [replace(slot, home=()) if slot.namespec in displaced else slot for slot in confined]
+
+
+def _stranded_on(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> str:
+    """Return the drained home of an application that has lost its room elsewhere halfway, or ''.
+
+    Its slow programs have stopped, and other programs have filled the standbys in the meantime. A
+    standby that is only down may come back, but a full one would keep these programs down for good.
+    The drain has then failed, and they return; see `returns.py`.
+    """
+    active = {run.address for slot in slots for run in slot.active_runs}
+    home = min(active, default="")
+    drain = cluster.host(home).drain
+    if drain is None or application.record.leaving or len(active) > 1:
+        return ""
+
+    stopped = [
+        slot
+        for slot in slots
+        if slot.run is not None and not slot.active_runs
+        if slot.run.stop_requested == drain and slot.run.round == application.record.round
+        if not slot.desired.is_unwanted
+    ]
+    if not stopped:
+        return ""
+
+    moving = [*stopped, *(slot for slot in slots if slot.active_runs)]
+    needed = sum(slot.rule.expected_loading for slot in moving)
+    hosts = map(cluster.host, stopped[0].candidates)
+    loadings = [host.loading for host in hosts if host.accepts_starts and host.drain is None]
+    return home if needed and loadings and min(loadings) + needed > LOADING_MAX else ""
 
 
 def _in_home(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> list[Slot]:

@@ -90,14 +90,15 @@ class _Turn:
     """The part of the plan for one application. `Application` describes the first two attributes.
 
     Attributes:
-        group: the same name for all applications that chains connect.
-        has_begun: a chain of that group has stopped a program, which must not wait for others.
+        has_begun: a chain of its group has stopped a program, which must not wait for others.
+        group: the same name for all applications that chains connect. It is not compared, because
+            it changes whenever one of them has arrived, and matters only until the first stop.
     """
 
     may_leave: set[str] = field(default_factory=set)
     leaving_entries: set[str] = field(default_factory=set)
-    group: str = ""
     has_begun: bool = False
+    group: str = field(default="", compare=False)
 
 
 def is_moving(status: Status) -> bool:

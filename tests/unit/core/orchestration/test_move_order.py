@@ -144,6 +144,23 @@ def test_client_returns_if_its_entry_has_taken_the_only_room(kind: ApplicationRu
     assert {cluster.where("shop:web"), cluster.where("store:db")} == {("beta",), ("gamma",)}
 
 
+def test_slow_worker_returns_if_a_client_has_taken_the_room_of_its_application() -> None:
+    rules = {
+        "base:load": service(addresses=("gamma",), expected_loading=40),
+        "shop:cache": service(expected_loading=40),
+        "shop:web": service("store:db"),
+        "store:db": service(expected_loading=40),
+        "store:worker": service(),
+    }
+    cluster = running(rules, slow=("store:worker",))
+    request = cluster.ask_master("drain", "beta")
+    cluster.run_for(5)
+    assert all(map(cluster.where, rules))
+    response = cluster.response(request)
+    assert response is not None
+    assert response.fault
+
+
 def test_client_starts_when_its_entry_has_returned_from_a_failed_drain() -> None:
     cluster = running({"shop:web": service("store"), "store:db": service()})
     cluster.answers["store:db at gamma"] = (S.STARTING, S.BACKOFF, S.FATAL)
@@ -239,6 +256,16 @@ def test_cost_of_a_preview_is_linear_in_the_number_of_applications() -> None:
         return _reconciliations(lambda: preview(core, command_for("drain", ("beta",))))
 
     assert cost(12) <= 7 * cost(2)
+
+
+@pytest.mark.slow
+def test_cost_of_a_drain_is_linear_in_the_number_of_clients() -> None:
+    def cost(count: int) -> int:
+        clients = {f"g{n}:web": service("store") for n in range(count)}
+        cluster = running(clients | {"store:db": service()})
+        return _reconciliations(lambda: (cluster.ask_master("drain", "beta"), cluster.run_for(1)))
+
+    assert cost(40) <= 9 * cost(5)
 
 
 def test_drain_is_accepted_after_a_few_evaluations_of_each_application() -> None:
