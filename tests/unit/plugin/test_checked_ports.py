@@ -6,6 +6,7 @@ import os
 import socket
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from supervisor.options import ServerOptions
@@ -45,7 +46,8 @@ class Shop:
         path.write_text(f"[supervisord]\n[group:shop]\nprograms = web,other\n{programs}")
         options = ServerOptions()
         options.realize(["-c", str(path)])
-        self._processes = options.process_group_configs[0].make_group().processes
+        config: Any = options.process_group_configs[0]
+        self._processes = config.make_group().processes
 
         check = f"tcp localhost:{server.getsockname()[1]}"
         instructions = (
