@@ -314,6 +314,7 @@ class Run:
         is_memory_restart: its current process replaces one that has exceeded its memory limit.
         suspended_ns: since when it is suspended for lack of a permit, in POSIX ns, otherwise 0.
         has_passed_all: one of its processes has passed each of its checks, including `liveness`.
+        had_free_port: no server had the port of its `tcp` or `http` check when it began.
     """
 
     incarnation: str
@@ -341,6 +342,7 @@ class Run:
     fence_change: int = 0
     suspended_ns: int = 0
     has_passed_all: bool = False
+    had_free_port: bool = False
 
     @property
     def execution_id(self) -> ExecutionId:
@@ -402,6 +404,7 @@ class RunCommand:
     Attributes:
         failures: the initial value of this field of `Run`.
         fence_change: numbers the `self_fence` commands for the run, from 1.
+        needs_free_port: the start fails if another server has the port of the health check.
     """
 
     incarnation: str
@@ -411,6 +414,7 @@ class RunCommand:
     self_fence_s: int = 0
     failures: int = 0
     fence_change: int = 0
+    needs_free_port: bool = False
 
 
 @immutable
