@@ -405,8 +405,13 @@ class Operators:
             self._scheduler.schedule(delay_s, arrive)
 
     def _execute(self, call: _Call, method: str, params: tuple[object, ...]) -> None:
+        context = _context(call.executor)
         try:
-            deferred = request_of(_context(call.executor), method, params)
+            deferred = request_of(context, method, params)
+
+            # `restart` first has the files checked, of which the simulated hosts have none.
+            if isinstance(deferred, handlers.Survey):
+                deferred = deferred.proceed(context, {}, {})
         except handlers.CommandRejectedError:
             return
         assert isinstance(deferred, handlers.Deferred), f"{method} must be handled by the core"

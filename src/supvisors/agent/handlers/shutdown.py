@@ -21,6 +21,7 @@ from supvisors.core.operators.commands.shutdown import RestartCluster, ShutDownC
 from supvisors.core.protocol.inputs import RemoteQuery
 from supvisors.domain.model import AddressState
 from supvisors.domain.name_lists import first_names
+from supvisors.domain.notice import without_hint
 
 #: An error message names at most this many hosts.
 _HOSTS_NAMED_MAX: Final = 5
@@ -57,7 +58,8 @@ def _restart_if_loadable(
     if errors:
         host, error = next(iter(errors.items()))
         text = f"nothing was restarted, because {host} could not check its files: {error}"
-        raise CommandRejectedError("FAILED", text)
+        hint = f"run 'supvisors check' on {host}, or shut that host down, and try again"
+        raise CommandRejectedError("FAILED", f"{without_hint(text)}. Hint: {hint}")
 
     lookup.check_master(context.view)
     return to_master(RestartCluster(), wait=False)
