@@ -229,6 +229,15 @@ def test_a_rolling_restart_ends_at_the_first_failure() -> None:
     assert answered(cluster, request).fault == "ABNORMAL_TERMINATION"
 
 
+def test_rolling_restart_fails_if_a_later_one_takes_over_and_skips_its_program() -> None:
+    cluster = rolling()
+    first = cluster.ask_master("rolling_restart", "shop:w0", "shop:w2")
+    cluster.answers["shop:w1"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.ask_master("rolling_restart", "shop:w1", "shop:w2")
+    assert "stop shop:w2 at beta" not in cluster.execute_all()
+    assert "shop:w2" in answered(cluster, first).text
+
+
 def test_failed_stop_in_a_rolling_restart_leaves_no_other_program_down() -> None:
     cluster = rolling()
     cluster.refuses["shop:w0"] = "FAILED"

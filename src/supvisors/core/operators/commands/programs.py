@@ -468,6 +468,12 @@ class _RollingWait(ProgramWait):
         has_crashed = self._healthy_s and self._has_crashed(outcome)
         return super().obstacle(outcome) or (crash if has_crashed else "")
 
+    def wanted_replacement(self, outcome: SlotOutcome) -> bool:
+        # A later rolling restart has taken over, and has failed before it reached this process.
+        run = outcome.slot.run
+        is_skipped = run is not None and run.skipped_for and run.cause.timestamp < self.timestamp
+        return bool(is_skipped) or super().wanted_replacement(outcome)
+
     def excuses_failure(self, outcome: SlotOutcome) -> bool:
         return not self.is_cause_of(outcome)  # it was down already
 
