@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import pytest
 
 from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
+from tests.support.checker.history import Result
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
@@ -52,4 +54,18 @@ def test_crashed_service_leaves_only_after_its_wait_and_only_alone(
     runs = world.history.runs
     assert [run.host for run in runs if run.program == "shop:db"] == ["beta"]
     assert [run.host for run in runs if run.program == "shop:web"] == hosts
+    assert not outcome.failures, outcome
+
+
+def test_move_is_rejected_and_does_not_happen_when_the_agent_is_back() -> None:
+    scenario = Scenario(
+        rules={"shop:db": SERVICE},
+        faults=(Fault(30.0, "restart agent", ("beta",), 40.0),),
+    )
+    world = scenario.world()
+    world.scheduler.schedule(45.0, partial(world.operators.move, "alpha", "shop", "gamma"))
+    outcome = run_world(world)
+
+    assert [run.host for run in world.history.runs] == ["beta"]
+    assert [command.result for command in world.history.commands] == [Result.FAILED]
     assert not outcome.failures, outcome

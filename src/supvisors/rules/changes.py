@@ -7,13 +7,11 @@ from collections.abc import Iterator
 from enum import Enum
 
 from supvisors.domain.rules import (
-    MOVE_AFTER_S,
     ApplicationRule,
     Check,
     ExtraArgs,
     Failover,
     ProcessRule,
-    RunningFailureStrategy,
 )
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
@@ -91,8 +89,7 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
         elements["restart_limit"] = "none"
     if rule.move_after is None:
         elements["move_after"] = NEVER
-    for name in _written_defaults(rule):
-        elements[name] += " (explicit)"
+    elements.update(dict.fromkeys(_unwritten(rule), "default"))
     del elements["is_wait_explicit"]
     if isinstance(rule, ProcessRule):
         del elements["is_restart_explicit"]
@@ -114,14 +111,16 @@ def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
     return elements
 
 
-def _written_defaults(rule: ApplicationRule | ProcessRule) -> Iterator[str]:
-    """Yield the elements that have their default value, and act differently for being written."""
-    if rule.is_wait_explicit and rule.move_after == MOVE_AFTER_S:
-        yield "move_after"
+def _unwritten(rule: ApplicationRule | ProcessRule) -> Iterator[str]:
+    """Yield the elements whose default under `failover` acts unlike any written value."""
+    if isinstance(rule, ApplicationRule):
+        if rule.failover and not rule.is_wait_explicit:
+            yield "move_after"
+        return
 
-    is_default = rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS
-    is_written = isinstance(rule, ProcessRule) and rule.is_restart_explicit
-    if is_default and is_written and rule.restart_limit is None:
+    if rule.spares_others:
+        yield "move_after"
+    if rule.has_failover and rule.is_restarted and not rule.is_restart_explicit:
         yield "running_failure_strategy"
 
 

@@ -195,14 +195,12 @@ def _describe_colocated(
         faults.append(f"if {_listed(unchecked, 'or')} keeps failing")
     if not required:
         faults.append("if none of its programs works")
-    text = f"{name} moves {_listed(faults, 'or')}."
+    text = f"{name} moves {_listed(faults, 'or')}"
 
     services = [key for key, program in programs.items() if program.is_service]
     if required and len(services) > 1 and programs[required[0]].spares_others:
-        text += (
-            " Without move_after, it stays while another service works that does not require the "
-            "failing one."
-        )
+        text += ", unless a program's failure would stop one that works without it (see move_after)"
+    text += "."
 
     # If an application's only program fails, none of its programs works, so it does move.
     if optional and len(programs) > 1:

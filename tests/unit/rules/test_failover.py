@@ -77,8 +77,8 @@ def test_summary_names_what_moves_an_application_and_recommends_a_missing_check(
     kinds = dict.fromkeys(("shop:web", "shop:worker", "shop:flower", "a:b"), ProgramKind.SERVER)
     checked = book(in_application(f'{TOGETHER}<program name="web"><liveness tcp="80"/></program>'))
     assert describe_moves(checked, kinds) == [
-        "shop moves if its host fails or if web fails its liveness check. Without move_after, it "
-        "stays while another service works that does not require the failing one. "
+        "shop moves if its host fails or if web fails its liveness check, unless a program's "
+        "failure would stop one that works without it (see move_after). "
         "flower and worker are restarted in place."
     ]
     kinds["shop:ip"] = ProgramKind.FLOATING_ADDRESS

@@ -42,14 +42,14 @@ def test_invalid_value_is_rejected_with_its_line(value: str) -> None:
 
 def test_preview_shows_a_changed_value() -> None:
     new = book(shop(f"{FAILOVER}<move_after>never</move_after>"))
-    assert "~ application shop: move_after 300 -> never" in changes(book(shop(FAILOVER)), new)
+    assert "~ application shop: move_after default -> never" in changes(book(shop(FAILOVER)), new)
 
 
 @pytest.mark.parametrize(
     ("element", "change"),
     [
-        ("<move_after>300</move_after>", "application shop: move_after 300 -> 300 (explicit)"),
-        (CLASSIC, "running_failure_strategy RESTART_PROCESS -> RESTART_PROCESS (explicit)"),
+        ("<move_after>300</move_after>", "application shop: move_after default -> 300"),
+        (CLASSIC, "running_failure_strategy default -> RESTART_PROCESS"),
     ],
 )
 def test_writing_a_default_that_then_acts_differently_is_a_change(

@@ -122,7 +122,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     ),
     (State.FAILED, Reason.AGENT_DOWN): (
         "it has failed on {subject}, and is retried there when the agent of that host is back",
-        _AGENT + ", or run 'supvisors move {name} HOST'",
+        _AGENT,
     ),
     (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
     (State.FAILED, Reason.NOT_READY): (

@@ -100,6 +100,18 @@ def test_script_that_fails_at_its_second_run_does_not_send_the_application_on(
     assert shop.path("script") == shop.path("web") == ["beta", "gamma"]
 
 
+def test_drain_succeeds_although_a_repeated_script_fails() -> None:
+    shop = new_shop().started()
+    exits(shop, is_expected=True)
+    shop.breaks("script")
+    request = shop.ask_master("drain", "beta")
+    shop.run_for(5)
+
+    response = shop.response(request)
+    assert response is not None
+    assert (response.fault, shop.path("script")) == ("", ["beta", "gamma"])
+
+
 @both
 @pytest.mark.parametrize("is_expected", [True, False])
 def test_ended_program_starts_again_with_its_supervisord_and_not_before(

@@ -15,6 +15,7 @@ from supvisors.core.protocol.limits import Name
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
+from supvisors.core.reconciler.runs import has_ended_by_itself
 from supvisors.domain.model import application_of
 
 
@@ -92,6 +93,13 @@ class _DrainWait(ProgramWait):
     def wanted_replacement(self, outcome: SlotOutcome) -> bool:
         # A pending rolling restart hides the drain as the cause of a program's status.
         return runs_on(outcome, self._drained) or self.is_cause_of(outcome)
+
+    def excuses_failure(self, outcome: SlotOutcome) -> bool:
+        # A script that the move has repeated may fail because it has already done its work.
+        run = outcome.slot.run
+        if run is None or run.departure is not None:
+            return False
+        return has_ended_by_itself(outcome.slot, run)
 
     def obstacle(self, outcome: SlotOutcome) -> str:
         slot = outcome.slot

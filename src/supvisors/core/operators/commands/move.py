@@ -15,6 +15,7 @@ from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key,
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     MOVABLE_WHILE_DOWN,
+    HostState,
     Reason,
     Slot,
     SlotOutcome,
@@ -39,6 +40,7 @@ class Move(StartingCommand, frozen=True, tag="move"):
         return replace(super().cause(timestamp), address=self.address)
 
     def records(self, core: Components, cause: Cause) -> Records:
+        _check_agents(core, self.names, cause.address)
         left_out = core.checks.left_out_at(self.names, cause.address)
         for process in map(core.checks.find, self.names):
             name = process.namespec
@@ -88,6 +90,24 @@ class Move(StartingCommand, frozen=True, tag="move"):
 
     def wait(self, core: Components) -> Wait:
         return _NamedMoveWait(core, self, self.address)
+
+
+def _check_agents(core: Components, names: Names, target: str) -> None:
+    """Reject a move whose stops would arrive only when an agent is back, perhaps hours later."""
+    for application in sorted({application_of(name) for name in names}):
+        is_colocated = core.slots.application_rule(application).is_colocated
+        for outcome in core.control_loop.of_application(application):
+            name = outcome.slot.namespec
+            run = outcome.slot.active_run
+            if run is None or run.address == target or not (is_colocated or name in names):
+                continue
+            if core.cluster.host(run.address).state is HostState.UNREACHABLE:
+                text = (
+                    f"{name} cannot be stopped for the move, because the agent of {run.address} "
+                    f"does not respond. Hint: run 'supervisorctl start supvisors' on "
+                    f"{run.address}, and try again"
+                )
+                raise RequestRejectedError("FAILED", text)
 
 
 class MoveWait(ProgramWait):
