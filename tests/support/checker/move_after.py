@@ -289,7 +289,10 @@ def _failures_s(slot: Slot, last: Run, until_s: float) -> list[float]:
     times_s = []
     for run in _stay(slot, last):
         times_s += [*run.crashes_s, slot.overdue_s(run)]
-        times_s += [each.start_s for each in (*run.lapses, *run.health_restarts)]
+        times_s += [each.start_s for each in run.health_restarts]
+
+        # A process is not ready either while it is being stopped.
+        times_s += [each.start_s for each in run.lapses if each.start_s < run.stopping_s]
         if run.has_failed:
             times_s.append(run.end_s)
     return [at_s for at_s in times_s if at_s <= until_s]
