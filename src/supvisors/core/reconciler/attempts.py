@@ -2,7 +2,7 @@
 
 A program that keeps failing goes through its hosts in *cycles*. Within a cycle, each host on which
 it fails joins `failed_hosts`, and the next one is tried. When none is left, the list begins again.
-While `move_after` keeps the program on its host, each cycle consists of that host alone.
+While `move_after` keeps the program on its host, each failure there counts as a cycle of its own.
 
 For a program of a colocated application, only the hosts of its home are open, so its cycle is over
 after the last of these. `moves.py` then chooses the next home by the application's `failed_homes`,
@@ -142,7 +142,8 @@ def _choose_host(
 
     # A rolling restart must not spread a bad release, so its first failure tries no other host.
     is_given_up = cause.at_a_time > 0 and not run.is_retry
-    if not is_given_up and not kept_host(cluster, slot, cause):
+    is_kept = bool(kept_host(cluster, slot, cause))
+    if not is_given_up and not is_kept:
         host = host_for(cluster, application, slot, cause, failed_hosts)
         if host is not None:
             return _HostChoice(host, failed_hosts, continues_cycle=True)
@@ -161,7 +162,11 @@ def _choose_host(
     # The new cycle begins, if possible, on another host than the one that has just failed.
     host = host_for(cluster, application, slot, cause, failed_hosts[-1:])
     host = host or host_for(cluster, application, slot, cause)
-    return _HostChoice(host, failed_hosts=(), begins_cycle=True)
+
+    # A service that crashes soon after each start waits on every host. It must not forget the
+    # earlier ones meanwhile, or it would alternate between the first two.
+    earlier = tuple(name for name in failed_hosts if is_kept and name != run.address)
+    return _HostChoice(host, earlier, begins_cycle=True)
 
 
 def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:

@@ -151,6 +151,14 @@ def test_service_waits_again_on_the_host_to_which_a_pass_returns() -> None:
     assert "gamma" in shop.path("web")[attempts:]
 
 
+def test_service_that_waits_on_two_faulty_hosts_goes_on_to_the_third() -> None:
+    shop = started("spread", 10)
+    while len(shop.path("web")) < 20 and shop.where(WEB) != ("delta",):
+        shop.run_for(3)
+        crash_three_times(shop)
+    assert hosts_tried(shop) == ["beta", "gamma", "delta"]
+
+
 # --- the sum -------------------------------------------------------------------------------
 
 
