@@ -365,6 +365,19 @@ async def test_refused_connection_is_not_a_death_if_the_port_never_responded(
 
 
 @async_test
+async def test_outage_of_the_network_is_not_blamed_on_a_firewall_afterwards() -> None:
+    peer = Peer(internal_port())
+    peer.set_target()
+    for _ in range(5):
+        await peer.until_reported(SILENT)
+    peer.prober._unreached_since_s -= module.UNREACHED_S
+
+    peer.set_target(ask=False)
+    assert peer.prober.warning() is None
+    peer.prober.close()
+
+
+@async_test
 async def test_the_warning_names_a_failed_lookup_instead_of_the_firewall(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

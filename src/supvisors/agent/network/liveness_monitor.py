@@ -231,7 +231,13 @@ class PeerProber:
             self._unreached_since_s = self._loop.time()
             self._tries = 0
             self._pause_ticks = 0
-        self._has_agent |= self._target.ask and not target.ask  # its heartbeats have resumed
+
+        # Its heartbeats have resumed. The attempts during the outage are no sign of a firewall.
+        if self._target.ask and not target.ask:
+            self._has_agent = True
+            self._unreached_since_s = max(self._unreached_since_s, self._loop.time())
+            self._tries = 0
+            self._pause_ticks = 0
         self._target = target
         self.poll()
 
