@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import socket
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -133,3 +135,22 @@ def test_proxy_of_the_same_application_may_open_the_port_first(
     shop.start("other")
     server.listen()
     assert shop.start("web") is PortState.UNKNOWN
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize("state", [PortState.FREE, PortState.TAKEN])
+def test_privileged_port_is_tested_without_root(state: PortState) -> None:
+    endpoint = Endpoint((f"127.77.{state.value}.{os.getpid() % 250 + 1}",), 981)
+    with socket.socket() as server:
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.bind((endpoint.addresses[0], endpoint.port))
+        if state is PortState.TAKEN:
+            server.listen()
+
+        script = (
+            "import os, sys, encodings.idna\n"
+            "from supvisors.plugin.control.checked_ports import Endpoint, state_of\n"
+            f"os.setuid(65534)\nprint(state_of({endpoint!r}).name)"
+        )
+        found = subprocess.check_output([sys.executable, "-c", script], text=True)
+    assert found.strip() == state.name

@@ -31,7 +31,7 @@ class PortState(Enum):
     FREE = auto()
     #: A server that does not belong to its application.
     TAKEN = auto()
-    #: It has no such check, its application shares the port, or the test is not permitted.
+    #: It has no such check, its application shares the port, or its address is not local.
     UNKNOWN = auto()
 
 
@@ -43,7 +43,7 @@ class Endpoint(NamedTuple):
 
 
 class CheckedPorts:
-    """Tests the ports of health checks, without blocking and without connecting to a server."""
+    """Tests the ports of health checks, without blocking."""
 
     def __init__(self, tracker: RunTracker) -> None:
         self._tracker = tracker
@@ -96,18 +96,35 @@ def parse_endpoint(target: str, process_num: int) -> Endpoint | None:
 
 
 def state_of(endpoint: Endpoint) -> PortState:
-    """Return whether a socket listens at an endpoint, by trying to bind its addresses."""
-    state = PortState.UNKNOWN
-    for address in endpoint.addresses:
-        try:
-            with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as sock:
-                # The closed connections of a previous server must not count.
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                sock.bind((address, endpoint.port))
-        except OSError as error:
-            # Other errors show a privileged port, or a host without IPv6.
-            if error.errno == errno.EADDRINUSE:
-                return PortState.TAKEN
-        else:
-            state = PortState.FREE
-    return state
+    """Return whether a socket listens at an endpoint."""
+    errors = {_bind_error(address, endpoint.port) for address in endpoint.addresses}
+    if errno.EADDRINUSE in errors:
+        return PortState.TAKEN
+
+    # The other errors show a remote address, or a host without IPv6.
+    return PortState.FREE if 0 in errors else PortState.UNKNOWN
+
+
+def _bind_error(address: str, port: int) -> int:
+    """Return the error that a server would get for binding a port, or 0."""
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as sock:
+            # The closed connections of a previous server must not count.
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                sock.bind((address, port))
+            except PermissionError:
+                return _privileged_port_error(sock, address, port)
+    except OSError as error:
+        return error.errno or errno.EIO
+    return 0
+
+
+def _privileged_port_error(sock: socket.socket, address: str, port: int) -> int:
+    """Connect to a port that a program may bind through a capability, unlike its supervisord."""
+    sock.setblocking(False)
+    sock.connect_ex((address, port))
+
+    # The kernel completes a local connection within the first call, and the second has the result.
+    result = sock.connect_ex((address, port))
+    return {0: errno.EADDRINUSE, errno.ECONNREFUSED: 0}.get(result, errno.EACCES)
