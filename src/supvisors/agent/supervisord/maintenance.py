@@ -20,7 +20,6 @@ from pathlib import Path
 from typing import Any, Final
 
 import msgspec
-import psutil
 
 from supvisors import __version__
 from supvisors.agent.network.address_probe import is_answered
@@ -189,8 +188,8 @@ class HostMaintenance:
 def _has_other_user(pid: int) -> bool:
     """Return whether this process lacks root, and another user runs the process `pid`."""
     try:
-        return os.geteuid() not in (0, psutil.Process(pid).uids().effective)
-    except psutil.Error:  # /proc hides the processes of other users
+        return os.geteuid() not in (0, os.stat(f"/proc/{pid}").st_uid)
+    except OSError:  # /proc hides the processes of other users
         return os.geteuid() != 0
 
 
