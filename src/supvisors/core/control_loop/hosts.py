@@ -112,6 +112,7 @@ class Hosts:
             cut_from=self._cut_from(address),
             has_guard=self._has_permit_guard(address),
             permit=before.permit,
+            has_agent_left=address.heartbeat is not None and address.heartbeat.leaving is not None,
         )
 
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)

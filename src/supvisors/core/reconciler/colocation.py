@@ -12,7 +12,6 @@ from supvisors.core.reconciler.attempts import next_attempt, start_cause
 from supvisors.core.reconciler.homes import Homes
 from supvisors.core.reconciler.model import Application, Cluster, Slot, SlotOutcome, State
 from supvisors.core.reconciler.moves import keeps_home_while_down
-from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.status import own_status, status_of_runs
 from supvisors.domain.immutable import replace
 from supvisors.domain.runs import Phase
@@ -52,10 +51,11 @@ def _stranded_on(cluster: Cluster, application: Application, slots: Sequence[Slo
         return ""
 
     moving = [*stopped, *(slot for slot in slots if slot.active_runs)]
-    needed = sum(slot.rule.expected_loading for slot in moving)
+    layout = Homes(cluster, application, slots).choose({slot.namespec: drain for slot in moving})
+    has_next_home = any(cluster.host(name).drain is None for name in layout.values())
     hosts = map(cluster.host, stopped[0].candidates)
-    loadings = [host.loading for host in hosts if host.accepts_starts and host.drain is None]
-    return home if needed and loadings and min(loadings) + needed > LOADING_MAX else ""
+    has_standby = any(host.accepts_starts and host.drain is None for host in hosts)
+    return home if has_standby and not has_next_home else ""
 
 
 def _in_home(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> list[Slot]:

@@ -111,6 +111,7 @@ class Host:
         cut_from: the master, if the host is alive but its link to the master is broken. It only
             explains why a command fails.
         has_guard: its supervisord has a permit guard.
+        has_agent_left: its agent has announced its own stop. The host is then only late at first.
         permit: if it is lost, what is known of the permit that it may have from the directors.
     """
 
@@ -131,6 +132,13 @@ class Host:
     cut_from: str = ""
     has_guard: bool = False
     permit: LostPermit | None = None
+    has_agent_left: bool = False
+
+    @property
+    def lacks_agent(self) -> bool:
+        """Whether its programs may run, but no command can reach them until its agent is back."""
+        is_expected_back = self.state is HostState.LATE and self.has_agent_left
+        return self.state is HostState.UNREACHABLE or is_expected_back
 
     @property
     def is_gone(self) -> bool:

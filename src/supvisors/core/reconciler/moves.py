@@ -83,7 +83,6 @@ from supvisors.core.reconciler.model import (
     RETRIES,
     Application,
     Cluster,
-    HostState,
     Reason,
     Slot,
     SlotOutcome,
@@ -624,7 +623,7 @@ class Moves:
     @cached_property
     def _has_run_without_agent(self) -> bool:
         hosts = {run.address for slot in self._slots for run in slot.live_runs}
-        return any(self._cluster.host(name).state is HostState.UNREACHABLE for name in hosts)
+        return any(self._cluster.host(name).lacks_agent for name in hosts)
 
     def _is_unproven(self, slot: Slot, run: RunRecord) -> bool:
         return slot.namespec in self._record.unproven or is_arriving(slot, run)
@@ -637,9 +636,13 @@ class Moves:
             return StayReason.OLD_FAILURE
         if run.address not in (slot.home or ()):
             return StayReason.OUTSIDE_HOME
-        if has_ended_by_itself(slot, run):
-            return StayReason.NOT_RETRIED
-        if not (is_retried(slot, cause) or is_arriving(slot, run) or slot.is_exit_final):
+
+        # With `autorestart = false`, only a replacement that cannot start blames its new host.
+        if slot.is_exit_final:
+            may_blame_home = not has_ended_by_itself(slot, run)
+        else:
+            may_blame_home = is_retried(slot, cause) or is_arriving(slot, run)
+        if not may_blame_home:
             return StayReason.NOT_RETRIED
 
         # A rolling restart keeps the home. Only the retries after its failure may leave it.

@@ -15,7 +15,6 @@ from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key,
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     MOVABLE_WHILE_DOWN,
-    HostState,
     Reason,
     Slot,
     SlotOutcome,
@@ -101,22 +100,13 @@ def _check_agents(core: Components, names: Names, target: str) -> None:
             run = outcome.slot.active_run
             if run is None or run.address == target or not (is_colocated or name in names):
                 continue
-            if _lacks_agent(core, run.address):
+            if core.cluster.host(run.address).lacks_agent:
                 text = (
                     f"{name} cannot be stopped for the move, because the agent of {run.address} "
                     f"does not respond. Hint: run 'supervisorctl start supvisors' on "
                     f"{run.address}, and try again"
                 )
                 raise RequestRejectedError("FAILED", text)
-
-
-def _lacks_agent(core: Components, host: str) -> bool:
-    # An agent that was stopped in order makes its host only late at first.
-    address = core.addresses.get(host)
-    heartbeat = address.heartbeat if address is not None else None
-    has_left = heartbeat is not None and heartbeat.leaving is not None
-    state = core.cluster.host(host).state
-    return state is HostState.UNREACHABLE or (state is HostState.LATE and has_left)
 
 
 class MoveWait(ProgramWait):
