@@ -216,7 +216,7 @@ def test_after_a_shutdown_of_all_hosts_any_majority_starts_the_program() -> None
 def test_a_program_is_not_healthy_between_a_cold_start_and_its_own_start(
     beta_down_s: float,
 ) -> None:
-    """A hook would tell its receiver that the outage is over."""
+    """A hook would report that the outage is over."""
     standbys = (
         Fault(FAULT_S, "shut down", (name,), down_s)
         for name, down_s in (("alpha", 20.0), ("beta", beta_down_s))

@@ -201,7 +201,7 @@ def test_process_snapshot_includes_cause_restart_count_and_timing(
     host.wait_ready()
     again = probe.inputs.wait("ProcessListLoaded", 2)
     timing = {"startsecs": 0, "startretries": 7, "stopwaitsecs": 11, "priority": 999}
-    assert _process(again)["timing"] == timing
+    assert _process(again)["timing"] == {**timing, "has_autorestart": True}
     assert (_process(again)["why"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
 
 

@@ -179,8 +179,8 @@ def test_damaged_files_stop_a_restart_and_an_update_before_they_begin(hosts: Hos
 
     # A clean-up has removed a log directory.
     hosts.write(shop() + program("mail", options="stdout_logfile = %(here)s/logs/mail"), "beta")
-    refusal = hosts.run("cluster", "restart", "--yes", status=1)
-    assert_mentions(refusal, "nothing was restarted", "On beta", "logs")
+    error = hosts.run("cluster", "restart", "--yes", status=1)
+    assert_mentions(error, "nothing was restarted", "On beta", "logs")
     assert_mentions(hosts.run("drain", "beta"), "beta would not start again", "logs")
 
     # The copies to both standbys were cut short.

@@ -121,7 +121,11 @@ def test_starts_leak_no_pipes_while_the_log_directory_is_missing(
 
 @pytest.mark.parametrize(
     "options",
-    ["startretries = 1000", "startretries = 0\nautorestart = false\nfailover = together"],
+    [
+        "startretries = 1000",
+        "startretries = 0\nautorestart = false\nfailover = together\n"
+        "running_failure_strategy = RESTART_PROCESS",
+    ],
     ids=["retried by Supervisor", "retried by the master"],
 )
 def test_fastcgi_program_returns_once_its_socket_can_be_opened(

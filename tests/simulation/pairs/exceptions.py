@@ -62,13 +62,7 @@ EXCUSES: Final = (
         "The shop runs without that worker from then on.",
     ),
     Excuse(
-        ("*/job-running/*-update*",),
-        Expectation.STILL_WORKS,
-        "shop:report",
-        "The release replaces the job, and half a run may not be safe to repeat.",
-    ),
-    Excuse(
-        ("*/job-running/good-update*", "*/job-running/stop-and-start"),
+        ("*/job-running/stop-and-start",),
         Expectation.NO_FALSE_ALERT,
         "alarm shop DEGRADED",
         "The command has killed a run of the job, so today's report is missing.",

@@ -118,20 +118,24 @@ class Agent:
     def stream_summary(self, address: str = "beta") -> list[str]:
         """Summarise the stream of an address as strings such as `got 3` and `missed b1`.
 
-        Identical consecutive snapshots count once, because a fetch may be repeated.
+        A fetch may be repeated, and its second response may arrive after later records. The same
+        snapshot therefore counts once, until a gap calls for another.
         """
         words: list[str] = []
         last: BusInput | None = None
+        snapshot: BusInput | None = None
         for fact in self.of(BusInput, address):
-            if fact == last:
+            if fact in (last, snapshot):
                 continue
             match fact:
                 case StreamRecordReceived(record=ProcessChanged(seq=seq)):
                     words.append(f"got {seq}")
                 case SnapshotReceived(peer_list=PeerSnapshot(tap_seq=seq)):
                     words.append(f"list {seq}")
+                    snapshot = fact
                 case StreamGap(incarnation=boot):
                     words.append(f"missed {boot}")
+                    snapshot = None
                 case _:
                     continue
             last = fact if isinstance(fact, SnapshotReceived) else None

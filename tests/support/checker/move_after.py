@@ -204,7 +204,17 @@ def bystanders(cluster: HistoryView, slot: Slot) -> list[Slot]:
 def _may_have_bystander(cluster: HistoryView, slot: Slot, host: str, at_s: float) -> bool:
     for other in bystanders(cluster, slot):
         last = _last_on(other, host, at_s)
-        if last is not None and (last.is_alive(at_s) or last.ending is not Ending.COMPLETED):
+        if last is None:
+            continue
+
+        # One that fails there too counts only until its own wait is over.
+        if host in cluster.sick_hosts(other, at_s) and _failures_s(other, last, at_s):
+            wait_s = (other.rule.move_after or 0) + cluster.settle_s(at_s)
+            if _longest_failing_s(cluster, other, last, at_s) > wait_s:
+                continue
+
+        has_ended = last.ending is Ending.COMPLETED or other.section.is_exit_final
+        if last.is_alive(at_s) or not has_ended:
             return True
     return False
 
