@@ -130,7 +130,7 @@ class UpdateCheck:
                 yield str(wait_exit_missing(namespec))
 
     def _lost_standbys(self) -> Iterator[str]:
-        """Yield a refusal for each release that one host gets, while all its standbys lose it.
+        """Yield an error for each release that one host gets, while all its standbys lose it.
 
         That is the result of copies that were cut short. An operator who only removes the standbys,
         deletes their files or excludes them in the rules has shown that it is intended.
@@ -168,7 +168,7 @@ class UpdateCheck:
 
         It may be meant to replace the address of a server that is about to be switched off.
         """
-        # A new standby or a renamed group gets the answer from the application itself.
+        # A new standby or a renamed group gets the response from the application itself.
         infos = (each.info for each in self._context.view.infos)
         held = {info.floating_ip for info in infos if info.pid}
 

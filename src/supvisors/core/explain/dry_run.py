@@ -428,7 +428,7 @@ class _Simulation:
                 changed = set(self._unsettled)
 
     def _evaluation_order(self, due: Set[str]) -> Iterator[str]:
-        """Yield the applications of one step. The turn of a queued one comes during that step."""
+        """Yield the applications of one step. A queued one may begin during that step."""
 
         def place(name: str) -> tuple[tuple[int, ...], str]:
             return self._order.get(name, ()), name

@@ -42,7 +42,7 @@ class Bystanders:
         if assignment is None or not failed.rule.spares_others:
             return ""
 
-        # Without its address nobody reaches the others, and a hung supervisord retries nothing.
+        # No client reaches the others without the address, and a hung supervisord retries nothing.
         run = assignment.run
         is_stalled = self._cluster.host(run.address).is_stalled
         if failed.kind is ProgramKind.FLOATING_ADDRESS or is_stalled or is_arriving(failed, run):

@@ -68,7 +68,7 @@ class _Unit:
     Attributes:
         requires: their entries, except those of init jobs, which a move does not interrupt.
         meets: the entries that are unmet while they are down.
-        depth: the `requires_depth` of a single program, or None if the unit has no order among the
+        depth: the `requires_depth` of a single program, or None if the unit is not ranked among the
             others of its application.
         is_last: it is the rest of a colocated application, which outlasts the slow programs.
         is_urgent: another program of its application is down until it has moved.
