@@ -101,10 +101,19 @@ def _state_file(name: str) -> Any:
         return json.load(file)[name]
 
 
+def interfaces_for(address: str) -> set[str]:
+    """Return the interfaces whose subnet contains an address; raise ValueError if it is invalid."""
+    ip = ip_interface(address).ip
+    return {socket.if_indextoname(i) for i, each, _ in configured_addresses() if ip in each.network}
+
+
+def interface_indexes() -> dict[str, int]:
+    """Return the index of each interface of this host, by name."""
+    return {name: index for index, name in socket.if_nameindex()}
+
+
 def _default_interface(address: _Address) -> str:
-    found = {
-        socket.if_indextoname(i) for i, each, _ in configured_addresses() if address in each.network
-    }
+    found = interfaces_for(str(address))
     if len(found) != 1:
         cause = f"it is in the subnet of {' and '.join(sorted(found)) or 'no interface'}"
         raise AddressError(cause, "correct the address, or name the interface after it")
@@ -112,7 +121,7 @@ def _default_interface(address: _Address) -> str:
 
 
 def _hold(address: _Address, interface: str) -> None:
-    indexes = {name: index for index, name in socket.if_nameindex()}
+    indexes = interface_indexes()
     if (index := indexes.get(interface)) is None:
         raise AddressError(f"there is no interface {interface}", f"use one of {', '.join(indexes)}")
 

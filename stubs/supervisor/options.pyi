@@ -11,6 +11,7 @@ from supervisor.process import ProcessGroupBase, Subprocess
 from supvisors.domain.runs import LoadedRules, StartMode
 from supvisors.domain.sections import LoadedChecks, Section, UnreadOption
 from supvisors.plugin.config.expanded_options import ExpandedOptions
+from supvisors.plugin.environment.program_environment import ProgramEnvironment
 from supvisors.supervision.dispatcher import SocketMap
 
 VERSION: str
@@ -23,6 +24,9 @@ def make_namespec(group_name: str, process_name: str) -> str: ...
 def split_namespec(namespec: str) -> tuple[str, str | None]: ...
 
 class ProcessException(Exception): ...
+class BadCommand(ProcessException): ...
+class NotExecutable(ProcessException): ...
+class NotFound(ProcessException): ...
 
 class UnhosedConfigParser(RawConfigParser):
     section_to_file: dict[str, str]
@@ -64,6 +68,8 @@ class ProcessConfig:
     supvisors_process_num: int
     supvisors_written: dict[str, str]
     supvisors_index: int
+    supvisors_creates_directories: bool
+    supvisors_environment: ProgramEnvironment
     supvisors_start_mode: StartMode
     supvisors_loaded_rules: LoadedRules
     supvisors_loaded_checks: LoadedChecks

@@ -156,10 +156,12 @@ ALLOWED = {
         "msgspec",
     ),
     "plugin": _allow(
-        "api.roles api.table domain.deployments domain.notice domain.runs domain.sections "
-        "domain.remote_clients files formats text supervision",
+        "api.roles api.table domain.deployments domain.digests domain.notice domain.runs "
+        "domain.sections domain.remote_clients files floating_ip formats text supervision",
         "supervisor",
     ),
+    # It is imported only for a program with an environment file.
+    "plugin.environment.reading": _allow("files plugin", "dotenv supervisor"),
     "supervisorctl": _allow("api.table files text", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(
@@ -178,7 +180,7 @@ ALLOWED = {
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
         "client config plugin.config.config_hook plugin.config.expanded_options "
-        "plugin.config.program_kind plugin.rpc "
+        "plugin.config.program_kind plugin.environment plugin.logs.directories plugin.rpc "
         "keys domain publisher rules files text supervision storage daemon utils web.startup wire",
         "click rich supervisor textual zmq",
     ),

@@ -76,7 +76,7 @@ def test_the_table_names_only_existing_modules() -> None:
 def test_import_table_has_a_row_for_every_package() -> None:
     rows = {name for name in ALLOWED if not name.startswith(("core.", "api."))}
     inner_rows = {"agent.dump", "agent.handlers", "cli.recording", "domain.schedule"}
-    assert rows == {*packages(), *inner_rows}
+    assert rows == {*packages(), *inner_rows, "plugin.environment.reading"}
 
 
 def test_rows_only_refer_to_earlier_rows() -> None:

@@ -805,7 +805,10 @@ class RereadBody(TypedDict):
     options, `definitions` the old and the new digest of each changed group, and `digest` that of
     all files. `within` is the longest `within` of the checks in these groups' sections, or 0.
     `defects` names the replaced and added processes whose new definition would probably fail to
-    start, each with the reason: `executable`, `directory`, `user`, `log` or `timeout`.
+    start, each with the reason: `executable`, `directory`, `user`, `log`, `environment` or
+    `timeout`. `defect_details` describes them. `new_paths` has, by group, the paths that its
+    commands gain and that exist. `rotated` has, by group, the sections whose environment file has
+    new values. `environments` has a digest of each such file, whose key serves for one call.
     `autostarts` are those of `new` that have `autostart`, and `dropped` the processes that the
     files no longer define. `one_shots` are all in the files whose options suggest that they exit.
     `changed_options` has, by program and option, a phrase such as `releases/1 -> releases/2`. It
@@ -836,6 +839,10 @@ class RereadBody(TypedDict):
     awaits: NotRequired[list[str]]
     edited_out: NotRequired[list[str]]
     answered: NotRequired[dict[str, str]]
+    defect_details: NotRequired[dict[str, str]]
+    new_paths: NotRequired[dict[str, list[str]]]
+    rotated: NotRequired[dict[str, list[str]]]
+    environments: NotRequired[dict[str, dict[str, str]]]
 
 
 class PreviewBody(TypedDict):

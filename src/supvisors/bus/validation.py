@@ -61,6 +61,7 @@ from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     CONCLUDED_PHASES,
+    DOUBTS_MAX,
     ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
     LOADED_ENTRIES_MAX,
@@ -193,6 +194,8 @@ def _check_run_command(call: Call) -> None:
     check_range(call.run.failures, maximum=HOST_FAILURES_MAX)
     check_range(call.run.self_fence_s, maximum=SELF_FENCE_MAX_S)
     check_range(call.run.fence_change, maximum=PUBLISHED_MAX)
+    if call.run.previous_host or call.run.move_reason:
+        check_names("the previous host of a job", call.run.previous_host, call.run.move_reason)
 
 
 def _check_request(request: Request) -> None:
@@ -425,6 +428,9 @@ def _check_reports(reports: Sequence[ProgramReport]) -> None:
     for report in reports:
         _check_namespec(report.namespec)
         check_range(report.highest_run_id)
+        if report.defect_detail or report.doubts:
+            check_range(len(report.doubts), maximum=DOUBTS_MAX)
+            check_texts(report.defect_detail, *(each.subject for each in report.doubts))
         if report.run is not None:
             _check_run(report.run)
 

@@ -62,6 +62,7 @@ class HookSettings:
     Attributes:
         headers: name and value of each additional request header. The values may be secrets.
         rate: the maximum number of messages, and the length of the period in seconds.
+        environment: the variables of `environment_file`, which supervisord has read.
     """
 
     name: str
@@ -77,9 +78,11 @@ class HookSettings:
     template: str
     content_type: str
     secret_file: str | None
+    environment_file: str | None
     rate: tuple[int, int]
     retries: int
     timeout_s: int
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
 
     @property
     def target(self) -> str:
@@ -266,6 +269,17 @@ HOOK_OPTIONS: Final = (
         ),
     ),
     Option(
+        "environment_file",
+        path_kind("hook.env"),
+        None,
+        "File with variables for this hook alone.",
+        details=(
+            "The other options can use them as `%(ENV_NAME)s`, and a command gets them in its "
+            "environment. supervisord reads [the file](program-options.md#environment_file) "
+            "whenever it starts the HTTP server. Its variables may have up to 16 KiB."
+        ),
+    ),
+    Option(
         "rate",
         _RATE,
         (60, 60),
@@ -320,6 +334,11 @@ def parse_hook(
         # An unknown option may be a misspelt `headers`, or a header that is not indented.
         shown = {option.name for option in HOOK_OPTIONS} - {"headers"}
         errors = reader.sorted_problems()
+
+        # Any option may have a value from the file, or lack one because the file is unusable.
+        if "environment_file" in options:
+            shown = set()
+            errors = tuple(e for e in errors if e.option == "environment_file") or errors
         raise ConfigError(tuple(e if e.option in shown else replace(e, value="") for e in errors))
     return hook
 

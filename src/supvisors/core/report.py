@@ -459,7 +459,8 @@ class SelfReport:
             findings += process_findings(evidence, intents, down_hosts)
             directors = self._addresses.of(self._addresses.others & self._membership.directors)
             findings += invalid_applications(self._tap.warnings, directors)
-            findings += self._orchestrator.views.standbys.findings(self._absences.is_absent)
+            standbys = self._orchestrator.views.standbys
+            findings += standbys.findings(self._absences.is_absent, has_master=has_master)
         return findings
 
     def _notices(self, findings: Sequence[Finding]) -> tuple[Notice, ...]:

@@ -110,6 +110,7 @@ class StepCommand:
         settled: None while the master has yet to start a program. Otherwise it has the digest of
             each of `groups`, as the master knows it, which shows whether the master has already
             seen what the host has loaded.
+        rotated: the groups whose environment files have changed where their programs run.
     """
 
     deployment: int
@@ -121,6 +122,7 @@ class StepCommand:
     reverts: bool = True
     replaces: int = 0
     settled: tuple[str, ...] | None = None
+    rotated: tuple[str, ...] = ()
 
     def encode(self) -> str:
         return json.dumps(asdict(self))

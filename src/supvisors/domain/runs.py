@@ -203,12 +203,54 @@ class Defect(StrEnum):
     USER = "user"
     #: The directory of a log file is missing, or supervisord cannot create the file there.
     LOG = "log"
+    #: An `environment_file` is missing, unreadable or malformed.
+    ENVIRONMENT = "environment"
     #: The examination has timed out, as on a file system that hangs.
     TIMEOUT = "timeout"
 
 
 #: The defects that an init job may remove.
-MISSING_FILES: Final = (Defect.EXECUTABLE, Defect.DIRECTORY, Defect.LOG)
+MISSING_FILES: Final = (Defect.EXECUTABLE, Defect.DIRECTORY, Defect.LOG, Defect.ENVIRONMENT)
+
+
+class DoubtKind(StrEnum):
+    """Why an idle program that could be spawned might not work. Each comment names the subject."""
+
+    #: Its `directory`, or that of a log.
+    DISK_FULL = "disk_full"
+    #: The interface that its floating address names.
+    NO_INTERFACE = "no_interface"
+    #: Its floating address, which is in no subnet of the host.
+    NO_NETWORK = "no_network"
+    #: The port of its check.
+    PORT_TAKEN = "port_taken"
+    #: A path in its command.
+    MISSING_PATH = "missing_path"
+
+
+class Doubt(NamedTuple):
+    """One such finding. It is encoded as a JSON array."""
+
+    kind: DoubtKind
+    subject: str
+
+
+#: A check may go through a permanent proxy, and a command may name its own pid file. These doubts
+#: therefore count only if it is different where the program works.
+USUAL_DOUBTS: Final = frozenset({DoubtKind.PORT_TAKEN, DoubtKind.MISSING_PATH})
+#: How many doubts a report may have, and the length limit of each text about a finding.
+DOUBTS_MAX: Final = 16
+FINDING_LENGTH_MAX: Final = 400
+
+
+class MoveReason(StrEnum):
+    """Why an application has left the host on which it last worked, as its init jobs learn it."""
+
+    NONE = ""
+    #: That host is still running, and the programs have stopped there.
+    MOVE = "move"
+    SHUTDOWN = "shutdown"
+    LOSS = "loss"
 
 
 class HealthState(IntEnum):
@@ -374,6 +416,8 @@ class ProgramReport:
         defect: the result of the host's last examination of an idle program with `failover`.
         prepared: the defect that an init job has removed on this host, if any.
         is_paused: the host applies a pause, during which it may start the program without a permit.
+        defect_detail: describes `defect`, with the file and the user. It is only displayed.
+        doubts: the other results of that examination.
     """
 
     namespec: str
@@ -383,6 +427,8 @@ class ProgramReport:
     defect: Defect = Defect.NONE
     prepared: Defect = Defect.NONE
     is_paused: bool = False
+    defect_detail: str = ""
+    doubts: tuple[Doubt, ...] = ()
 
 
 @immutable
@@ -405,6 +451,8 @@ class RunCommand:
         failures: the initial value of this field of `Run`.
         fence_change: numbers the `self_fence` commands for the run, from 1.
         needs_free_port: the start fails if another server has the port of the health check.
+        previous_host: for an init job, the other host on which its application last worked, or ''.
+        move_reason: the value of a `MoveReason`.
     """
 
     incarnation: str
@@ -415,6 +463,8 @@ class RunCommand:
     failures: int = 0
     fence_change: int = 0
     needs_free_port: bool = False
+    previous_host: str = ""
+    move_reason: str = ""
 
 
 @immutable

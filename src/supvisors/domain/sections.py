@@ -30,6 +30,19 @@ PROGRAM_OPTIONS: Final = frozenset(
 RULE_OPTIONS: Final = GROUP_OPTIONS | PROGRAM_OPTIONS
 #: The options that act on one host alone. They need no `failover`, and may differ between hosts.
 CHECK_OPTIONS: Final = frozenset({"readiness", "liveness", "memory_limit"})
+ENVIRONMENT_FILE: Final = "environment_file"
+LOG_TIMESTAMPS: Final = "log_timestamps"
+#: The options of groups and programs that are no rules, because only the plugin acts on them.
+HOST_OPTIONS: Final = frozenset({ENVIRONMENT_FILE, LOG_TIMESTAMPS})
+#: Supervisor's spellings of a boolean.
+TRUE_WORDS: Final = ("true", "yes", "on", "1")
+FALSE_WORDS: Final = ("false", "no", "off", "0")
+#: The names that users know from other tools.
+_OTHER_NAMES: Final = {
+    "floating_ip": "floating_address",
+    "env_file": ENVIRONMENT_FILE,
+    "envfile": ENVIRONMENT_FILE,
+}
 #: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
 _LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
 _BARE_URL: Final = re.compile(r"(?i)https?://")
@@ -106,7 +119,7 @@ NO_LOADED_CHECKS: Final = LoadedChecks()
 
 
 class UnreadOption(NamedTuple):
-    """An option that is in no `Section`, although it has or resembles the name of a rule option.
+    """An option that has no effect, although it has or resembles the name of one of ours.
 
     Attributes:
         value: it may be a secret, so no message shows it.
@@ -130,13 +143,14 @@ StartModes = Mapping[str, Mapping[str, StartMode]]
 
 @functools.lru_cache(maxsize=256)
 def similar_option(name: str) -> str:
-    """Return the rule option of which an unknown option may be a misspelling, or ''."""
-    if name in RULE_OPTIONS:
+    """Return the option of ours of which an unknown option may be a misspelling, or ''."""
+    known = RULE_OPTIONS | HOST_OPTIONS
+    if name in known:
         return ""
-    if name == "floating_ip":
-        return "floating_address"
+    if name in _OTHER_NAMES:
+        return _OTHER_NAMES[name]
 
-    closest = get_close_matches(name, RULE_OPTIONS, n=1, cutoff=0.85)
+    closest = get_close_matches(name, known, n=1, cutoff=0.85)
     return closest[0] if closest else ""
 
 

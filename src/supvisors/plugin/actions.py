@@ -26,15 +26,17 @@ from supvisors.plugin.config.config_hook import (
     process_num_of,
     section_of,
 )
+from supvisors.plugin.config.host_options import has_timestamps
 from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fitness import ReleaseExamination
 from supvisors.plugin.control.notify_socket import VARIABLES
 from supvisors.plugin.control.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.environment.program_environment import full_environment
 from supvisors.plugin.logs.log_reading import LogPiece
 from supvisors.plugin.update.group_update import GroupUpdate
-from supvisors.plugin.update.reading import new_definitions
+from supvisors.plugin.update.reading import new_definitions, new_paths
 from supvisors.supervision.pid_table import start_time
 from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
@@ -93,6 +95,7 @@ class SupervisorActions:
             "answer_probes": self._handle_probe_request,
             "reread": self._reread,
             "release_defects": lambda: json.dumps(self._release.defects()),
+            "release_details": self._describe_release,
             "deploy": lambda argument: update.perform(StepCommand.decode(argument)).encode(),
             "failure_output": lambda: json.dumps(update.failure_output()),
         }
@@ -283,6 +286,7 @@ class SupervisorActions:
             "process_num": process_num_of(config),
             "spawned_s": hooks.spawned_mono_ns / 1e9 + hooks.suspended_s,
             "logs": hooks.log_starts,
+            "has_timestamps": has_timestamps(config),
             "commands": {name: check_command(sections, name) for name in commands},
             "notify": "lost" if hooks.is_adopted else "none",
             "is_adopted": hooks.is_adopted,
@@ -332,14 +336,27 @@ class SupervisorActions:
         return None if delay_s is None else str(delay_s)
 
     def _reread(self, argument: str = "") -> str:
-        """Return what an update would change, and begin to examine its new definitions."""
-        found = self._update.reread(is_preview=bool(argument))
+        """Return what an update would change, and begin to examine its new definitions.
+
+        Args:
+            argument: `preview` or `begin`, and the key for the digests of the environment files.
+        """
+        purpose, _, key = argument.partition(" ")
+        found = self._update.reread(is_preview=purpose == "preview", key=key)
         groups = {*found["added"], *found["changed"]}
         configs = new_definitions(self._supervisord, self._runs, groups)
 
         self._release.cancel()
         self._release = ReleaseExamination(self._supervisord.options, configs)
         return json.dumps(found)
+
+    def _describe_release(self) -> str:
+        """Return the other fields of a `RereadBody` that come from the finished examination."""
+        findings = self._release.findings()
+        details = {name: each.detail for name, each in findings.items() if each.detail}
+        existing = {name: each.paths for name, each in findings.items()}
+        paths = new_paths(self._supervisord, existing)
+        return json.dumps({"defect_details": details, "new_paths": paths})
 
     def _restart(self) -> None:
         self._set_mood(SupervisorStates.RESTARTING)
@@ -379,7 +396,7 @@ def _environment(hooks: ProcessHooks) -> dict[str, str]:
     variables["SUPERVISOR_GROUP_NAME"] = hooks.group
     if url := config.serverurl or config.options.serverurl:
         variables["SUPERVISOR_SERVER_URL"] = url
-    return {**variables, **(config.environment or {})}
+    return {**variables, **full_environment(config)}
 
 
 def failed(request: dict[str, Any]) -> dict[str, Any]:

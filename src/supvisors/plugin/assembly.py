@@ -227,7 +227,9 @@ class Assembly:
         return str(self._directory.problem or self._program.why_absent())
 
     def _warnings(self) -> list[dict[str, str]]:
-        problems = (self._directory.problem, self._pid_table.problem, self.runs.files.problem)
+        problems = [self._directory.problem, self._pid_table.problem, self.runs.files.problem]
+        if self._update is not None:
+            problems += [self._update.comparison.problem, *self._update.reverted_files.warnings]
         return [asdict(problem) for problem in problems if problem]
 
     def _rule_sections(self) -> dict[str, Any]:
@@ -298,6 +300,9 @@ class Assembly:
         self._probe_port.poll()
         self._repair_files()
         self._fitness.poll()
+        if self._update is not None:
+            self._update.comparison.poll()
+            self._update.reverted_files.poll()
 
     def _repair_files(self) -> None:
         for part in (self._directory, self._pid_table, self._probe_file):

@@ -11,6 +11,7 @@ from typing import Final
 from supvisors.config import ConfigError, ConfigProblem
 from supvisors.domain.sections import (
     GROUP_OPTIONS,
+    LOG_TIMESTAMPS,
     PROGRAM_OPTIONS,
     RULE_OPTIONS,
     GroupSections,
@@ -44,6 +45,9 @@ def unread_problem(option: UnreadOption) -> ConfigProblem | None:
 
     def problem(text: str, hint: str) -> ConfigProblem:
         return ConfigProblem(option.file, option.line, option.name, "", text, hint, option.header)
+
+    if option.name == LOG_TIMESTAMPS:
+        return problem("this value is not a boolean", "Use true or false")
 
     is_group = option.header.startswith("group:")
     if option.name not in RULE_OPTIONS:

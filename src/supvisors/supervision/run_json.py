@@ -41,6 +41,8 @@ def report_to_json(report: ProgramReport) -> dict[str, Any]:
     }
     if report.defect or report.prepared:
         content |= {"defect": report.defect, "prepared": report.prepared}
+    if report.defect_detail or report.doubts:
+        content |= {"defect_detail": report.defect_detail, "doubts": report.doubts}
     if report.is_paused:
         content["is_paused"] = True
     return content

@@ -42,6 +42,7 @@ class ConfSection:
     file: str
     options: Mapping[str, str]
     problems: Mapping[str, str]
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def where(self) -> Where:
@@ -50,7 +51,7 @@ class ConfSection:
     def error(
         self, option: str, problem: str, hint: str, *, is_temporary: bool = False
     ) -> ConfigError:
-        value = self.options.get(option, "")
+        value = "" if self.environment else self.options.get(option, "")
         found = ConfigProblem(*self.where(option), option, value, problem, hint, self.name)
         return ConfigError((replace(found, is_temporary=is_temporary),))
 
@@ -201,6 +202,7 @@ def try_open_port(section: ConfSection, settings: HttpSettings) -> socket.socket
 
 def _read_hook(section: ConfSection) -> tuple[HookSettings, bytes]:
     hook = parse_hook(section.name, section.options, section.problems, section.where)
+    hook = replace(hook, environment=section.environment)
     if hook.command and shutil.which(hook.command[0]) is None:
         problem = f"the program {hook.command[0]} was not found"
         raise section.error("command", problem, "Install the program, or specify its full path")

@@ -15,7 +15,7 @@ from typing import Any
 
 from supvisors.agent.dump import Dump
 from supvisors.core.explain.predicted_requires import PredictedRequirements
-from supvisors.core.protocol.records import Assignment, Cause, Departure, RunRecord
+from supvisors.core.protocol.records import Assignment, Cause, Departure, PreviousHost, RunRecord
 from supvisors.core.reconciler.model import (
     Application,
     Cluster,
@@ -202,6 +202,8 @@ def _text(value: Any) -> str:
         return f"{value.kind}({text})" if text else str(value.kind)
     if isinstance(value, Departure):
         return f"{value.address}({value.timestamp})"
+    if isinstance(value, PreviousHost):
+        return f"{value.name}({value.reason})"
     if isinstance(value, RunRecord):
         return f"{_name(value)} {_differences(_blank(value), value)}"
     if isinstance(value, tuple):

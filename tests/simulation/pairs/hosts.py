@@ -32,6 +32,7 @@ from supvisors.plugin.config.rule_sections import (
 )
 from supvisors.plugin.config.start_mode import start_mode_of
 from supvisors.rules import ClusterRules
+from supvisors.supervision.runs.programs import ProgramFitness
 from tests.simulation.pairs.files import WEB, Release, parsed
 from tests.support.settings import parse
 from tests.support.sim.host import Host
@@ -117,7 +118,8 @@ class ConfiguredSupervisord(DeployingSupervisord):
     def _note_fitness(self) -> None:
         programs = self.runs.programs
         found = self._defects(self.loaded).items()
-        programs.set_fitness({n: each for n, each in found if not programs.get(n).is_running}, {})
+        idle = {n: ProgramFitness(each) for n, each in found if not programs.get(n).is_running}
+        programs.set_fitness(idle)
 
     def _defects(self, release: Release) -> dict[str, Defect]:
         if release.lacks_web:

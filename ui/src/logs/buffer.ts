@@ -2,7 +2,7 @@
 import type { Output } from "../api/types";
 import { pluralize, printable } from "../state/format";
 import { AnsiDecoder, type Style, splitUnfinished } from "./ansi";
-import { classify, type Level, TRACEBACK, timestampOf } from "./structure";
+import { classify, type Level, TRACEBACK, timestampOf, withoutStamp } from "./structure";
 
 export const LINE_CHARS_MAX = 4000;
 export const LINES_MAX = 50_000;
@@ -204,8 +204,9 @@ export class Source {
     const parts = finished.split(/\r?\n/);
     const last = parts.pop();
     for (const part of parts) {
-      const { text, level } = this.extend(part);
-      this.lastLevel = level;
+      const line = this.extend(part);
+      const text = withoutStamp(line.text);
+      this.lastLevel = line.level;
       this.isInTraceback = text.startsWith(TRACEBACK) || (this.isInTraceback && /^\s/.test(text));
       this.open = null;
     }
@@ -233,7 +234,9 @@ export class Source {
     }
     // A slice of the chunk would keep all of it in memory. This copies faster than `structuredClone`.
     text = ` ${text}`.slice(1);
-    const { level, isJson } = classify(text, this.lastLevel, this.isInTraceback);
+    const written = withoutStamp(text);
+    const { level, isJson: hasFields } = classify(written, this.lastLevel, this.isInTraceback);
+    const isJson = hasFields && written === text;
     const { address } = this;
     const content = { text, runs, truncatedChars, level, isJson, isNote: false };
     return this.buffer.append({ source: this, address, ...content });

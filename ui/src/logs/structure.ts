@@ -24,6 +24,12 @@ export const TRACEBACK = "Traceback (most recent call last):";
 /** Empty and indented lines, and those that join the exceptions of Python and Java. */
 const CONTINUATION = /^($|\s|During handling of the above|The above exception was|Caused by: )/;
 
+/** The beginning of each line with `log_timestamps`. */
+const STAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z /;
+
+/** Returns a line as its program has written it. */
+export const withoutStamp = (text: string): string => text.replace(STAMP, "");
+
 function parseObject(text: string): Record<string, unknown> | undefined {
   if (!text.startsWith("{") || !text.endsWith("}")) return;
   try {

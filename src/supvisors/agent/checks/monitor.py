@@ -49,6 +49,7 @@ from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.rules.section_checks import with_section_checks
 from supvisors.supervision.fence_guard import now_s
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
+from supvisors.text.timestamps import without_timestamps
 
 #: The limit on concurrent attempts of one check, for all processes of a program together.
 ATTEMPTS_MAX: Final = 8
@@ -123,6 +124,7 @@ class ExecutionFacts(msgspec.Struct):
     is_triggered: bool = False
     checks: LoadedChecks = NO_LOADED_CHECKS
     is_on_test: bool = False
+    has_timestamps: bool = False
     needs_evidence: bool = False
 
 
@@ -743,6 +745,8 @@ class Monitor:
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
             self._has_lost_output |= has_gap
             searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
+            if self._facts.has_timestamps:
+                searched = without_timestamps(searched)
             if text in searched:
                 return ""
             kept = searched[-len(text) - _CODE_LENGTH_MAX :]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+import secrets
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -24,6 +25,7 @@ from supvisors.agent.handlers.context import (
     to_master,
 )
 from supvisors.agent.handlers.remote import checked
+from supvisors.agent.handlers.rotations import rotations_in
 from supvisors.agent.handlers.rules_apply import check_sections, describe_rules
 from supvisors.agent.handlers.update_check import Findings, UpdateCheck
 from supvisors.api.results import (
@@ -81,6 +83,18 @@ class _Readings:
         )
         names = {name for phrases in programs for name in phrases if _OPTION_NAME.fullmatch(name)}
         return tuple(sorted(names)[:NAMES_STORED_MAX])
+
+    @property
+    def new_paths(self) -> tuple[tuple[str, str], ...]:
+        """Each changed group with each path that its commands gain, and that some host has."""
+        found = {
+            (group, path)
+            for body in self.results.values()
+            for group, paths in body.get("new_paths", {}).items()
+            for path in paths
+            if group in body["definitions"] and path.isprintable() and len(path) <= NAME_LENGTH_MAX
+        }
+        return tuple(sorted(found)[:NAMES_STORED_MAX])
 
 
 def preview_deployment(context: CommandContext, hosts: str, without: str) -> Survey[PreviewBody]:
@@ -141,6 +155,7 @@ def begin_deployment(
             )
 
         rules = _check_rules(context, readings)
+        running = {each.application_name for each in context.view.processes if each.addresses}
         deployment = Deployment(
             groups=rules.changed_groups if rules is not None else (),
             at_a_time=at_a_time,
@@ -150,6 +165,8 @@ def begin_deployment(
             previous_rules=(rules.previous_sections,) if rules is not None else (),
             final_rules=rules.final_sections if rules is not None else "",
             changed_options=readings.changed_options,
+            rotations=tuple(rotations_in(readings.results, running)),
+            new_paths=readings.new_paths,
         )
         request = BeginUpdate(
             rules=(rules.interim or rules.record) if rules is not None else None,
@@ -322,7 +339,8 @@ def _read_files(
     ) -> Computation[_Result] | Checked[_Result]:
         return proceed(context, _decoded(context, results, errors, skipped))
 
-    argument = "preview" if is_preview else ""
+    # Nobody keeps this key, so the digests of the environment files cannot confirm a guess.
+    argument = f"{'preview' if is_preview else 'begin'} {secrets.token_hex(16)}"
     queries = {
         name: partial(RemoteQuery, action="reread", address=name, namespec="", argument=argument)
         for name in chosen

@@ -10,7 +10,7 @@ from supvisors.agent.handlers.context import CommandContext
 from supvisors.api.results import RereadBody
 from supvisors.core.explain.dry_run import try_update
 from supvisors.core.explain.predicted_update import PlannedUpdate
-from supvisors.core.explain.standbys import DEFECT_TEXTS
+from supvisors.core.explain.unfitness import explain_defect
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.domain.model import application_of
 from supvisors.domain.name_lists import first_names
@@ -67,7 +67,9 @@ class UpdateCheck:
         warnings: dict[str, list[str]] = {}
         for host, body in self._bodies.items():
             for namespec, defect in _defects(body).items():
-                problem, fix = DEFECT_TEXTS[defect]
+                problem, fix = explain_defect(
+                    defect, body.get("defect_details", {}).get(namespec, "")
+                )
                 would_start = (namespec, host) in starts or self._starts_unplaced(namespec, host)
 
                 if would_start and not self._is_excused(namespec, host, defect):
@@ -287,4 +289,4 @@ def _mixed_change(subject: str, option: str) -> str:
 def _defects(body: RereadBody) -> dict[str, Defect]:
     """Return a host's findings. Members are not trusted, so unknown values are ignored."""
     found = body["defects"].items()
-    return {name: Defect(value) for name, value in found if value in DEFECT_TEXTS}
+    return {name: Defect(value) for name, value in found if value and value in list(Defect)}

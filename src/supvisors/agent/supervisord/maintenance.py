@@ -130,6 +130,7 @@ class HostMaintenance:
         if examined.fault:
             return examined
         read["defects"] = json.loads(examined.result)
+        read |= json.loads((await do("release_details")).result or "{}")
         return _result(self._reread_result(read, written, checks))
 
     async def _address_of_host(self, addresses: Mapping[str, str]) -> str:

@@ -42,6 +42,8 @@ def drain(
     It warns if self-fenced applications would stop once the drained hosts are switched off, or if
     an error in the host's configuration would keep it from starting again.
 
+    Supvisors moves no files. An init job can fetch them from SUPVISORS_PREVIOUS_HOST.
+
     If a program would start on an outdated or unfit host, the command asks for confirmation.
     Without a terminal it then fails, unless you pass --yes.
 

@@ -17,7 +17,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import product
+from itertools import groupby, product
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 import click
@@ -42,6 +43,7 @@ from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import PRESENT_STATES
 from supvisors.text.plain_text import json_text
+from supvisors.text.timestamps import in_order
 
 TAIL_BYTES: Final = 1600
 _CHARACTER_BYTES_MAX: Final = 4
@@ -109,7 +111,8 @@ def tail(
     """Show the end of a program's log. 'logs' does the same.
 
     Standard output and standard error are read on every host where the program runs, or else where
-    it last ran. With several copies, each line starts with NAME@HOST. With -f, the command
+    it last ran. With several copies, each line starts with NAME@HOST. Without -f, logs with
+    log_timestamps are merged by time. With -f, the command
     continues when a log is rotated or the program starts on another host. --json shows standard
     error only with --stderr. You can omit the group of a program whose name is unique.
     """
@@ -128,7 +131,9 @@ def tail(
     status = for_each(names, logs.find)
     if not follows:
         copies = {logs.label(copy): copy for copy in logs.copies}
-        return for_each(list(copies), lambda label: logs.show(copies[label])) or status
+        status = for_each(list(copies), lambda label: logs.fetch(copies[label])) or status
+        logs.show_fetched()
+        return status
     if status == SUCCESS:
         with contextlib.suppress(KeyboardInterrupt), suppress_broken_pipe():
             logs.follow(names)
@@ -151,6 +156,7 @@ class _Logs:
     as_json: bool
     copies: dict[_Copy, int] = field(default_factory=dict)
     _without_stderr: set[_Copy] = field(default_factory=set)
+    _fetched: list[tuple[_Copy, list[str]]] = field(default_factory=list)
 
     def find(self, name: str) -> None:
         """Add the running copies of each process, or else the one that has changed last."""
@@ -169,8 +175,8 @@ class _Logs:
     def label(self, copy: _Copy) -> str:
         return copy.namespec if self.address else f"{copy.namespec}@{copy.address}"
 
-    def show(self, copy: _Copy) -> None:
-        """Print the end of a copy's logs. One of two streams may lack a log."""
+    def fetch(self, copy: _Copy) -> None:
+        """Read the end of a copy's logs, and print it if it is JSON. One stream may lack a log."""
         missing = []
         for channel in self.channels:
             try:
@@ -185,9 +191,16 @@ class _Logs:
                 if self.as_json:
                     _print_json(copy, channel, {"command": "tail_process", "result": text})
                 elif text:
-                    self._print(copy, text.removesuffix("\n").split("\n"))
+                    self._fetched.append((copy, text.removesuffix("\n").split("\n")))
         if len(missing) == len(self.channels):
             raise missing[0]
+
+    def show_fetched(self) -> None:
+        """Print the logs, and merge those that have `log_timestamps`."""
+        merged = in_order([lines for _, lines in self._fetched])
+        with suppress_broken_pipe():
+            for index, lines in groupby(merged, key=itemgetter(0)):
+                self._print(self._fetched[index][0], [line for _, line in lines])
 
     def follow(self, names: Sequence[str]) -> None:
         """Print new output until standard output is closed."""

@@ -35,7 +35,7 @@ from supvisors.text.plain_text import printable
 
 _KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
 #: The keys of a `RereadBody` that `--json` omits.
-_PRIVATE_KEYS: Final = ("rules", "definitions", "digest")
+_PRIVATE_KEYS: Final = ("rules", "definitions", "digest", "environments")
 #: The warnings that the result of a deployment repeats, because they may be its consequence.
 _RELATED_WARNINGS: Final = (
     "host_outdated",

@@ -16,6 +16,7 @@ from supvisors.cli.setup.http_server import check_http_server
 from supvisors.cli.setup.interpreter import Suitability, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.ports import examine_ports
+from supvisors.cli.setup.program_files import new_directory_notes, program_faults
 from supvisors.cli.setup.section import examine_section, stored_rules
 from supvisors.cli.setup.start_faults import start_faults
 from supvisors.cli.setup.supervisor_conf import ParsedConf
@@ -123,6 +124,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
         settings = section.settings
         infos += [
             *_custom_agent_program_note(reading),
+            *new_directory_notes(reading),
             *(_missing_keys_note(reading) if section.lacks_keys else ()),
             *_large_cluster_note(reading, settings),
             *_witness_note(reading, settings),
@@ -137,6 +139,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
         http_faults, http_warnings = check_http_server(reading, settings)
         faults += [*section.faults, *port_faults]
         lesser_faults += [*section.rule_faults, *section_check_errors(reading), *http_faults]
+        lesser_faults += program_faults(reading)
         warnings += [
             *section.warnings,
             *port_warnings,

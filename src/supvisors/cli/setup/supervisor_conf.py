@@ -35,11 +35,13 @@ from supvisors.plugin.config.config_hook import (
     collect,
     collect_checks,
     collect_http_options,
+    hook_environment_paths,
     index_of,
     temporary_directory,
     working_directory,
 )
 from supvisors.plugin.config.expanded_options import ExpandedOptions
+from supvisors.plugin.environment.reading import read as read_environment
 from supvisors.supervision import pid_table_files
 from supvisors.supervision.instance import Instance, configured
 from supvisors.text.expansion import expand, strict_expansion
@@ -303,8 +305,10 @@ class _Reader(ServerOptions):
     def http_sections(self) -> dict[str, dict[str, Any]]:
         if self.parser is None:
             return {}
+        paths = hook_environment_paths(self.parser, self.here, self.environ_expansions)
+        contents = {section: read_environment(path) for section, path in paths.items()}
         return collect_http_options(
-            self.parser, self.configfile, self.here, self.environ_expansions
+            self.parser, self.configfile, self.here, self.environ_expansions, contents
         )
 
     def checks(self) -> dict[str, ExpandedOptions]:

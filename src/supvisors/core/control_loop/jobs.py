@@ -96,7 +96,10 @@ def is_requested(cluster: Cluster, slot: Slot) -> bool:
 def _reconcile_job(cluster: Cluster, application: Application, job: Slot) -> SlotOutcome:
     desired = job.desired
     rule = ApplicationRule(starting_strategy=application.rule.starting_strategy)
-    record = ApplicationRecord(application.record.name, prepared=application.record.prepared)
+    known = application.record
+    record = ApplicationRecord(
+        known.name, prepared=known.prepared, release_paths=known.release_paths
+    )
     alone = Application(record, rule, (), is_managed=False)
 
     requests = _requests(desired, application.record.job(job.namespec).start)

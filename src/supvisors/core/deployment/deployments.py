@@ -45,6 +45,7 @@ from supvisors.domain.deployments import (
     StepReport,
     StepState,
 )
+from supvisors.domain.digests import changed_part, options_part
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import AddressState
 
@@ -351,6 +352,9 @@ class Deployments:
             replaces=replaced.number,
             previous_rules=(*deployment.previous_rules, *replaced.previous_rules),
             were_down=replaced.were_down,
+            rotations=tuple(
+                {e.group: e for e in replaced.rotations + deployment.rotations}.values()
+            ),
             were_off=tuple(sorted({*deployment.were_off, *replaced.were_off})),
         )
 
@@ -544,16 +548,19 @@ class Deployments:
         interrupted = self._pending_reversals()
 
         for host, step in progress.steps.items():
-            changes = [each for each in step.changes if each.old != each.new]
+            changes = _changed_options(step)
             if not changes:
                 examined.append(host)
             elif step.state is StepState.CONFIRMED:
-                loaded[host] = [(each.group, each.old, each.new) for each in changes]
+                loaded[host] = changes
             else:
-                for change in (each for each in changes if each.old):
-                    interrupted.setdefault(change.group, {})[host] = change.old
+                for group, old, _ in (each for each in changes if each[1]):
+                    interrupted.setdefault(group, {})[host] = old
 
-        self._standbys.record_deployment(progress.deployment.number, loaded, examined, interrupted)
+        deployment = progress.deployment
+        self._standbys.record_deployment(deployment.number, loaded, examined, interrupted)
+        self._standbys.record_rotations(deployment.number, deployment.rotations, progress.steps)
+        self._standbys.note_release_paths(deployment.new_paths)
 
     def _pending_reversals(self) -> dict[str, dict[str, str]]:
         """Return, by group and host, the digest to which a host reverts when it returns.
@@ -569,24 +576,20 @@ class Deployments:
                 loaded = self._programs.loaded_digests(host)
                 for change in step.changes:
                     if change.old and loaded.get(change.group, "") == change.new:
-                        digests.setdefault(change.group, {})[host] = change.old
+                        digests.setdefault(change.group, {})[host] = options_part(change.old)
         return digests
 
     def _mark_failed_releases(self, progress: DeploymentRecords, seen: Observation) -> None:
         """Record the hosts that cannot revert, because their supervisord has loaded the files."""
         for host in sorted(seen.with_release):
             if seen.reports[host].state is StepState.REVERTED:
-                changes = progress.steps[host].changes
-                digests = {each.group: each.new for each in changes if each.old != each.new}
+                digests = _new_digests(progress.steps[host])
                 self._standbys.record_failed_release(progress.deployment.number, host, digests)
 
     def _mark_unreached_hosts(self, progress: DeploymentRecords) -> None:
         """Record the hosts that have loaded the failed release by themselves, or may do so."""
-        changes = [
-            (step.host, each.group, each.old, each.new)
-            for step in progress.steps.values()
-            for each in step.changes
-        ]
+        steps = progress.steps.values()
+        changes = [(step.host, *each) for step in steps for each in _changed_options(step)]
         unchanged = [step.host for step in progress.in_state(StepState.UNCHANGED)]
         missed = [host.name for host in self._addresses if host.name not in progress.steps]
         number = progress.deployment.number
@@ -594,8 +597,7 @@ class Deployments:
 
         # A failover may need a host that was lost midway, before it has responded to a command.
         for step in progress.in_state(StepState.SKIPPED):
-            digests = {each.group: each.new for each in step.changes if each.old != each.new}
-            self._standbys.record_failed_release(number, step.host, digests)
+            self._standbys.record_failed_release(number, step.host, _new_digests(step))
 
     def _revert_rules(self, deployment: Deployment) -> None:
         self._store_sections(deployment, deployment.previous_rules)
@@ -703,6 +705,7 @@ class Deployments:
             reverts=deployment.reverts,
             replaces=replaced.timestamp if isinstance(replaced, Deployment) else 0,
             settled=settled,
+            rotated=_first_names([each.group for each in deployment.rotations]),
         )
 
     def _handle_response(self, poll: _Poll, response: CallResult) -> None:
@@ -762,3 +765,14 @@ def _first_names(names: Iterable[str]) -> tuple[str, ...]:
             break
         first.append(name)
     return tuple(first)
+
+
+def _changed_options(step: HostStep) -> list[tuple[str, str, str]]:
+    """Return each group whose options a host changes, with their old and their new digest."""
+    parts = ((each.group, options_part(each.old), options_part(each.new)) for each in step.changes)
+    return [(group, old, new) for group, old, new in parts if old != new]
+
+
+def _new_digests(step: HostStep) -> dict[str, str]:
+    """Return, by group, the part of its digest that shows that a host has loaded the release."""
+    return {each.group: changed_part(each.old, each.new) for each in step.changes}

@@ -1,6 +1,7 @@
 """Records, on the master, which hosts lack the release that a deployment has given the others.
 
-It also records which missing files an init job creates, because these make no host unfit.
+It also records which missing files an init job creates, because these make no host unfit, and which
+paths name a release, because a host without them is unfit.
 
 Templates make the definitions of a group differ between hosts, so unequal digests prove nothing.
 Only equal ones do: a host with another's new digest has the release, and a host with another's old
@@ -22,14 +23,17 @@ from typing import Final, NamedTuple
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.slots import Slots
-from supvisors.core.protocol.records import Deletion, MarkReason, ReleaseMark
+from supvisors.core.protocol.records import Deletion, MarkReason, ReleaseMark, Rotation
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
+from supvisors.domain.digests import files_part, options_part
 from supvisors.domain.model import AddressState, application_of
 from supvisors.domain.runs import Defect
 
 #: A mark has at most this many digests of other hosts, so that its size is constant.
 SAMPLES_MAX: Final = 3
+#: The path of an earlier release does no harm, because no command names it any more.
+RELEASE_PATHS_MAX: Final = 20
 
 
 class _Change(NamedTuple):
@@ -55,6 +59,8 @@ class Standbys:
         self._marks = slots.marks
         #: The programs and defects that hosts have reported as removed by an init job.
         self._prepared: set[tuple[str, Defect]] = set()
+        #: The groups and paths of the deployments that have succeeded since the last tick.
+        self._release_paths: list[tuple[str, str]] = []
 
     def record_deployment(
         self,
@@ -98,12 +104,34 @@ class Standbys:
                 self._record_removal(template, by_host, reached, added)
 
         for mark in self._all_marks():
+            if mark.reason is MarkReason.STALE:
+                continue
             is_loaded = mark.address in by_group.get(mark.group, ())
             is_retested = mark.reason is MarkReason.REVERTED and mark.address in reached
             if is_loaded or is_retested:
                 self._write(mark, is_deleted=True)
             elif mark.reason is MarkReason.REVERTED and mark.group in by_group:
                 self._exempt_release(mark, {each.new for each in by_group[mark.group].values()})
+
+    def record_rotations(
+        self, number: int, rotations: Iterable[Rotation], reached: Collection[str]
+    ) -> None:
+        """Mark the hosts that have old environment files after a successful deployment."""
+        for rotation in rotations:
+            group = rotation.group
+            has_failover = self._slots.application_rule(group).failover
+
+            for host in (each.name for each in self._addresses):
+                files = files_part(self._marks.digest_at(group, host) or "")
+                mark = ReleaseMark(group, host, number, MarkReason.STALE, files)
+                if has_failover and files and (host in rotation.stale_hosts or host not in reached):
+                    self._write(replace(mark, timestamp=self._desired.new_timestamp()))
+                elif host in reached and self._table.get(mark.key) is not None:
+                    self._write(mark, is_deleted=True)
+
+    def note_release_paths(self, paths: Iterable[tuple[str, str]]) -> None:
+        """Note each group and path that a successful deployment has added to a command."""
+        self._release_paths += paths
 
     def _exempt_release(self, mark: ReleaseMark, digests: Collection[str]) -> None:
         """Keep the mark about a failed release from naming one that has since succeeded."""
@@ -151,9 +179,7 @@ class Standbys:
 
         for group, found in sorted(releases.items()):
             failed = {change.new for change in found} - {""}
-            loaded = {
-                host: self._marks.digest_at(group, host) or "" for host in (*unchanged, *missed)
-            }
+            loaded = {host: self._options_at(group, host) or "" for host in (*unchanged, *missed)}
             holders = [host for host in loaded if loaded[host] in failed]
 
             # The release is in service there, so the deployment has only failed to spread it.
@@ -170,7 +196,7 @@ class Standbys:
 
     def _expect_failed_release(self, mark: ReleaseMark, changes: Sequence[_Change]) -> None:
         """Write a mark that applies if a missed host loads the files of a failed release."""
-        last = self._marks.digest_at(mark.group, mark.address)
+        last = self._options_at(mark.group, mark.address)
         is_off = not self._is_running(mark.address)
 
         # It cannot have received files since the earlier failure, or it already has that release.
@@ -227,6 +253,14 @@ class Standbys:
                 self._table.write(replace(record, prepared=(*kept, (namespec, defect))))
                 changed.append(record.name)
         self._prepared.clear()
+
+        for group, path in self._release_paths:
+            record = self._slots.record(group)
+            if self._slots.application_rule(group).failover:
+                paths = (*(each for each in record.release_paths if each != path), path)
+                self._table.write(replace(record, release_paths=paths[-RELEASE_PATHS_MAX:]))
+                changed.append(group)
+        self._release_paths.clear()
         return changed
 
     def _identify_returned_hosts(self) -> None:
@@ -238,7 +272,7 @@ class Standbys:
             if not self._is_running(mark.address):
                 continue
 
-            digest = self._marks.digest_at(mark.group, mark.address)
+            digest = self._options_at(mark.group, mark.address)
             if not mark.names(digest):
                 self._write(mark, is_deleted=True)
             elif digest:
@@ -322,7 +356,7 @@ class Standbys:
         """Return the digest of each unchanged host that may have a group, or '' if unknown."""
         holders = {}
         for process in self._processes.members(group):
-            holders.update({host.name: info.digest for host, info in process.infos.items()})
+            holders.update({h.name: options_part(info.digest) for h, info in process.infos.items()})
 
         # A host that has been off since this agent started may have any group.
         for host in self._addresses:
@@ -336,7 +370,7 @@ class Standbys:
     def _missed_mark(self, group: str, host: str, digest: str) -> ReleaseMark | None:
         """Return the mark of an earlier deployment that a host with this digest has missed."""
         for mark in self._marks.stored(group, host):
-            if mark.reason is not MarkReason.REVERTED and mark.names(digest):
+            if mark.reason in (MarkReason.MISSED, MarkReason.REMOVED) and mark.names(digest):
                 return mark
         return None
 
@@ -352,6 +386,11 @@ class Standbys:
             is_later_release = change.old in mark.replaced and change.new not in mark.released
             return not is_later_release
         return False
+
+    def _options_at(self, group: str, host: str) -> str | None:
+        """Return the part of `ReleaseMarks.digest_at` that hosts can have in common."""
+        digest = self._marks.digest_at(group, host)
+        return digest and options_part(digest)
 
     def _is_running(self, host: str) -> bool:
         address = self._addresses.get(host)

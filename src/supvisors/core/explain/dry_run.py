@@ -15,7 +15,7 @@ from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import command_texts, texts
 from supvisors.core.explain.predicted_requires import PredictedRequirements
 from supvisors.core.explain.predicted_update import PlannedUpdate, UpdatedSlots
-from supvisors.core.explain.standbys import DEFECT_TEXTS
+from supvisors.core.explain.unfitness import explain_unfit_hosts
 from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
     DOWN_FOR_NOW,
@@ -40,7 +40,7 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.move_order import MoveOrder
 from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.permits import depends_on_master
-from supvisors.core.reconciler.placement import defects_of, drawbacks_of
+from supvisors.core.reconciler.placement import drawbacks_of
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
@@ -395,8 +395,8 @@ class _Simulation:
 
             application, slot = self._with_drawbacks[command.namespec]
             host = command.address
-            if defect := defects_of(application, slot).get(host):
-                problem, _ = DEFECT_TEXTS[defect]
+            if unfitness := explain_unfit_hosts(application, slot).get(host):
+                problem = unfitness.problem
                 yield f"{slot.namespec} would probably fail to start on {host}, because {problem}"
             elif host in slot.outdated_hosts:
                 yield f"{application.record.name} would start on {host}, which is outdated"

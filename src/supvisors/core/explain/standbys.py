@@ -10,46 +10,22 @@ from typing import Final, NamedTuple
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots
 from supvisors.core.explain.host_texts import is_allowed
+from supvisors.core.explain.unfitness import Unfitness, explain_unfit_hosts
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.records import CauseKind, MarkReason, ReleaseMark, slot_key
 from supvisors.core.reconciler.homes import Homes, missing_requirements
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
-from supvisors.core.reconciler.placement import LOADING_MAX, defects_of
+from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.view import StandbyStatus, Unready, UnreadyHost
 from supvisors.domain.model import application_of
 from supvisors.domain.name_lists import abridged, in_words
-from supvisors.domain.notice import Notice
-from supvisors.domain.runs import Defect
+from supvisors.domain.notice import NO_STANDBY, Notice
 
 #: A warning names at most this many hosts.
 HOSTS_NAMED_MAX: Final = 5
 #: A status lists at most this many ready hosts, and as many others.
 HOSTS_LISTED_MAX: Final = 20
 
-#: For each defect, its description and its repair.
-DEFECT_TEXTS: Final = {
-    Defect.EXECUTABLE: (
-        "its executable is missing or cannot be executed",
-        "install the file that its option 'command' names",
-    ),
-    Defect.DIRECTORY: (
-        "its directory is missing or cannot be entered",
-        "create the directory that its option 'directory' names",
-    ),
-    Defect.USER: (
-        "its user is missing, or supervisord cannot switch to it",
-        "create the account that its option 'user' names, and run supervisord as root",
-    ),
-    Defect.LOG: (
-        "its log directory is missing or cannot be written",
-        "create the directories of its options 'stdout_logfile' and 'stderr_logfile', and let "
-        "supervisord write there",
-    ),
-    Defect.TIMEOUT: (
-        "its executable, directories or user could not be examined in time",
-        "check for a file system or a user database that hangs",
-    ),
-}
 _ORDER: Final = {reason: rank for rank, reason in enumerate(Unready)}
 #: A reason, and its phrase.
 _Why = tuple[Unready, str]
@@ -63,6 +39,7 @@ class _Survey(NamedTuple):
         active: the hosts on which they run.
         covered: all hosts that have one of these programs, or run it.
         defects: by host, each program that it could not start. These include the other programs.
+        failed: the standbys that are unready only for a failure, each with what has failed there.
     """
 
     slots: Sequence[Slot]
@@ -70,7 +47,8 @@ class _Survey(NamedTuple):
     covered: Set[str]
     ready: Sequence[str]
     others: Sequence[UnreadyHost]
-    defects: Mapping[str, Mapping[str, Defect]]
+    defects: Mapping[str, Mapping[str, Unfitness]]
+    failed: Mapping[str, str]
 
 
 class _CachedSurvey(NamedTuple):
@@ -134,7 +112,7 @@ class StandbyViews:
         self._cache = cache
         return {name: cached.survey for name, cached in cache.items()}
 
-    def findings(self, is_absent: Callable[[str], bool]) -> Iterator[Finding]:
+    def findings(self, is_absent: Callable[[str], bool], *, has_master: bool) -> Iterator[Finding]:
         """Yield one warning for each application and condition, however many hosts it concerns.
 
         Args:
@@ -145,6 +123,10 @@ class StandbyViews:
         for name, survey in self._surveys().items():
             if survey.defects:
                 yield Finding(_unfit_warning(name, survey.defects))
+            elif survey.failed and survey.active:  # otherwise the outage has its own warning
+                yield Finding(_failed_warning(name, survey.failed))
+            if has_master and (lost := _lost_standbys(survey)):
+                yield Finding(_no_standby_warning(name, lost))
 
     def _outdated_warnings(self, is_absent: Callable[[str], bool]) -> Iterator[Notice]:
         alike: defaultdict[tuple[str, MarkReason], list[ReleaseMark]] = defaultdict(list)
@@ -210,7 +192,18 @@ def _survey(cluster: Cluster, application: Application, all_slots: Sequence[Slot
             others.append(UnreadyHost(host, *why))
 
     others.sort(key=lambda each: _ORDER[each.reason])
-    return _Survey(slots, active, active | idle.keys(), ready, others, defects)
+    unfit = (each.address for each in others if each.reason is Unready.UNFIT)
+    failed = {host: failed[host] for host in unfit if host in failed}
+    return _Survey(slots, active, active | idle.keys(), ready, others, defects, failed)
+
+
+def _lost_standbys(survey: _Survey) -> list[UnreadyHost]:
+    """Return the standbys that are down or drained, if no other host could take over."""
+    has_last_resort = any(e.reason in (Unready.UNFIT, Unready.OUTDATED) for e in survey.others)
+    is_job = any(slot.rule.schedule for slot in survey.slots)
+    if survey.ready or has_last_resort or is_job or not survey.active:
+        return []
+    return [each for each in survey.others if each.reason in (Unready.DOWN, Unready.DRAINED)]
 
 
 def _failover_slots(slots: Sequence[Slot]) -> list[Slot]:
@@ -250,13 +243,13 @@ def _failed_hosts(
 
 def _defects_by_host(
     cluster: Cluster, application: Application, slots: Sequence[Slot]
-) -> dict[str, dict[str, Defect]]:
+) -> dict[str, dict[str, Unfitness]]:
     """Return the defects of the programs that a reporting host may have to start."""
-    found: dict[str, dict[str, Defect]] = {}
+    found: dict[str, dict[str, Unfitness]] = {}
     for slot in slots:
         if slot.desired.is_disabled or slot.desired.is_surplus:
             continue
-        defects = defects_of(application, slot)
+        defects = explain_unfit_hosts(application, slot)
         if not defects:
             continue
 
@@ -355,21 +348,43 @@ def _status(cluster: Cluster, name: str, survey: _Survey, indispensable: Set[str
 # --- warnings ------------------------------------------------------------------------------
 
 
-def _unfit_warning(application: str, defects: Mapping[str, Mapping[str, Defect]]) -> Notice:
+def _unfit_warning(application: str, defects: Mapping[str, Mapping[str, Unfitness]]) -> Notice:
     """Return the warning about an application's unfit hosts, which explains the first defect."""
     first = min(defects)
     namespec, defect = min(defects[first].items())
-    problem, fix = DEFECT_TEXTS[defect]
+    problem, fix = defect
 
-    alike = sorted(host for host, each in defects.items() if each.get(namespec) is defect)
+    alike = sorted(host for host, each in defects.items() if each.get(namespec) == defect)
     title = f"{_list_hosts(alike)} cannot start {namespec}, because {problem}"
     if len(defects[first]) > 1:
         title += f". Other programs of {application} are affected too"
     if others := sorted(defects.keys() - alike):
         title += f". {_list_hosts(others)} cannot start all programs either"
 
-    hint = f"{fix}; the warning ends a few seconds after the repair"
+    hint = f"{fix}; the warning ends soon after the repair"
     return Notice("host_unfit", title, hint, subject=f"application:{application}")
+
+
+def _failed_warning(application: str, failed: Mapping[str, str]) -> Notice:
+    first = min(failed)
+    have = "has" if len(failed) == 1 else "have"
+    return Notice(
+        "host_unfit",
+        f"{_list_hosts(sorted(failed))} {have} just failed to run {failed[first]}",
+        f"see 'supvisors tail {application} --host {first}' for the cause. The warning ends after "
+        "ten minutes without a failure, or at a start or a move",
+        subject=f"application:{application}",
+    )
+
+
+def _no_standby_warning(application: str, lost: Sequence[UnreadyHost]) -> Notice:
+    why = in_words(abridged([f"{each.address} {each.text}" for each in lost], HOSTS_NAMED_MAX))
+    return Notice(
+        NO_STANDBY,
+        f"{application} has no standby left, because {why}",
+        "bring such a host back or undrain it, or give the application to a further host",
+        subject=f"application:{application}",
+    )
 
 
 def _outdated_warning(marks: Sequence[ReleaseMark]) -> Notice:
@@ -388,6 +403,11 @@ def _outdated_warning(marks: Sequence[ReleaseMark]) -> Notice:
     elif latest.reason is MarkReason.REVERTED:
         title = f"{hosts} {have} loaded the release of {group} that update {latest.number} reverted"
         fix = "correct the files there"
+    elif latest.reason is MarkReason.STALE:
+        title = (
+            f"{hosts} {are} outdated, because update {latest.number} changed an environment file "
+            f"of {group} only on the other hosts"
+        )
     else:
         title = f"{hosts} {are} outdated, having missed update {latest.number} of {group}"
 

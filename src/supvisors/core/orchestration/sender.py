@@ -111,6 +111,8 @@ class CommandSender:
                 run.failures if command.action == "start" else 0,
                 run.fence_change,
                 run.needs_free_port,
+                run.previous_host.name if run.previous_host else "",
+                run.previous_host.reason.value if run.previous_host else "",
             ),
             is_void=lambda: self._command(identity) is None,
         )

@@ -626,7 +626,7 @@ class RemoteQuery:
         namespec: the process, if the action concerns one.
         argument: for `tail`, a channel and a number of bytes, optionally followed by an offset and
             a file ID. For `statistics`, `host` or `processes`. For `log_level` and `signal`, the
-            name of the level or signal. For `reread`, `preview` or ''.
+            name of the level or signal. For `reread`, `preview` or `begin`, and a key.
     """
 
     request: RequestId

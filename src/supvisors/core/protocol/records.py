@@ -24,8 +24,9 @@ from supvisors.core.protocol.limits import (
     Text,
 )
 from supvisors.domain.deployments import DeploymentState, StepState
+from supvisors.domain.digests import files_part, options_part
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Defect, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Defect, MoveReason, Phase
 
 
 class CauseKind(StrEnum):
@@ -298,6 +299,14 @@ class Departure:
 
 
 @immutable
+class PreviousHost:
+    """The other host on which an application last worked, and why it has left."""
+
+    name: Name
+    reason: MoveReason
+
+
+@immutable
 class RunRecord:
     """The master's record of one run, which is one execution of a program on one host.
 
@@ -326,6 +335,7 @@ class RunRecord:
         probation_s: the `healthy_s` of its cause until it has been ready for that long, then 0.
         departure: where it returns to if its start fails; see `reconciler/returns.py`.
         needs_free_port: see `RunCommand`, and the same module.
+        previous_host: what an init job is told; see `reconciler/previous_host.py`.
     """
 
     address: str
@@ -358,6 +368,7 @@ class RunRecord:
     is_fence_suspended: bool = False
     departure: Departure | None = None
     needs_free_port: bool = False
+    previous_host: PreviousHost | None = None
 
     @property
     def latest_self_fence_s(self) -> int:
@@ -505,6 +516,8 @@ class ApplicationRecord:
         pause_s: the pause between the previous pass and the current one, or 0 in the first pass.
         leaving: the cause for which it moves as soon as its slow programs have stopped.
         prepared: each program and defect that an init job has removed on some host.
+        release_paths: the latest paths that updates have put in its commands, and that existed
+            before the programs were started with them.
     """
 
     name: str
@@ -522,6 +535,7 @@ class ApplicationRecord:
     leaving: Cause | None = None
     jobs: tuple[JobRecord, ...] = ()
     prepared: tuple[tuple[str, Defect], ...] = ()
+    release_paths: tuple[Text, ...] = ()
 
     def job(self, namespec: str) -> JobRecord:
         """Return the record of one of its scheduled jobs, or an empty one."""
@@ -657,10 +671,12 @@ class MarkReason(StrEnum):
     REMOVED = "removed"
     #: The definition belongs to a deployment that was reverted.
     REVERTED = "reverted"
+    #: A successful deployment has changed an environment file of the group on other hosts.
+    STALE = "stale"
 
 
 #: The kinds in the keys of a `ReleaseMark`. A host that has missed one release can fail another.
-MARK_KINDS: Final = ("reverted", "outdated")
+MARK_KINDS: Final = ("reverted", "outdated", "stale")
 
 
 def mark_keys(group: str, host: str) -> list[Key]:
@@ -676,7 +692,8 @@ class ReleaseMark:
 
     Attributes:
         number: of the deployment.
-        digest: of that definition, or '' until the host has reported it.
+        digest: one part of that definition's digest, or '' until the host has reported it. All
+            other digests are only the part for the options; see `domain/digests.py`.
         timestamp: of the deployment's end. A removal stops the runs of earlier generations.
         replaced: some digests that other hosts had before the first deployment that it missed.
         released: some digests that other hosts have had since the last one. After a reversal, the
@@ -696,7 +713,9 @@ class ReleaseMark:
 
     @property
     def key(self) -> Key:
-        reverted, outdated = mark_keys(self.group, self.address)
+        reverted, outdated, stale = mark_keys(self.group, self.address)
+        if self.reason is MarkReason.STALE:
+            return stale
         return reverted if self.reason is MarkReason.REVERTED else outdated
 
     def names(self, digest: str | None) -> bool:
@@ -704,14 +723,22 @@ class ReleaseMark:
         if digest is None:
             return False
         if not digest:
-            return self.reason is not MarkReason.REVERTED
+            return self.reason in (MarkReason.MISSED, MarkReason.REMOVED)
         if not self.digest:
-            return digest not in self.released
-        return digest == self.digest
+            return options_part(digest) not in self.released
+        return self.digest in (options_part(digest), files_part(digest))
 
 
 #: A list of programs in the record of a deployment has at most this many names.
 NAMES_STORED_MAX: Final = 100
+
+
+@immutable
+class Rotation:
+    """A group whose environment files a deployment changes, and the hosts that keep old ones."""
+
+    group: Name
+    stale_hosts: tuple[Name, ...] = ()
 
 
 @immutable
@@ -730,6 +757,8 @@ class Deployment:
             Each is encoded like `RulesRecord.sections`, and may contain secrets.
         final_rules: the sections that its success stores, because they change a placement, or ''.
         changed_options: the names of the programs' options that it changes, without any value.
+        rotations: the changes of environment files.
+        new_paths: each group with a path for its `ApplicationRecord.release_paths`.
         were_off: the programs of `groups` that nothing had requested when it began.
         were_down: the programs of `groups` that were down when it began, or optional and starting,
             and those that require one of `groups` and did not work then.
@@ -769,6 +798,8 @@ class Deployment:
     final_rules: str = field(default="", repr=False)
     were_off: tuple[str, ...] = ()
     changed_options: tuple[str, ...] = ()
+    rotations: tuple[Rotation, ...] = ()
+    new_paths: tuple[tuple[Name, Text], ...] = ()
 
     @property
     def key(self) -> Key:

@@ -22,7 +22,7 @@ from supvisors.core.reconciler.move_after import reason_to_wait, wait_end_s
 from supvisors.core.reconciler.pauses import held_host
 from supvisors.core.reconciler.returns import departure_for, drained_origin
 from supvisors.domain.rules import Distribution, StartingStrategy
-from supvisors.domain.runs import Defect, Phase
+from supvisors.domain.runs import Defect, Doubt, DoubtKind, Phase
 
 LOADING_MAX: Final = 100
 
@@ -298,17 +298,29 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
 def drawbacks_of(application: Application, slot: Slot) -> dict[str, Drawback]:
     """Return the hosts that are the last choice for a program, each with its worst drawback."""
     drawbacks = dict.fromkeys(slot.outdated_hosts, Drawback.OUTDATED)
-    return drawbacks | dict.fromkeys(defects_of(application, slot), Drawback.UNFIT)
+    return drawbacks | dict.fromkeys(unfit_hosts(application, slot), Drawback.UNFIT)
 
 
-def defects_of(application: Application, slot: Slot) -> dict[str, Defect]:
-    """Return what keeps a program from starting on each unfit host, according to that host."""
-    defects = {}
+def unfit_hosts(application: Application, slot: Slot) -> dict[str, Defect | Doubt]:
+    """Return what would keep a program from working on each unfit host, according to that host."""
+    found: dict[str, Defect | Doubt] = {}
     for host, report in slot.reports.items():
         # The init job will create the file there, as it did on the host that has run the program.
         if report.defect and (slot.namespec, report.defect) not in application.record.prepared:
-            defects[host] = report.defect
-    return defects
+            found[host] = report.defect
+        elif doubts := [each for each in report.doubts if _counts(application, slot, each)]:
+            found[host] = doubts[0]
+    return found
+
+
+def _counts(application: Application, slot: Slot, doubt: Doubt) -> bool:
+    """Return whether a host's doubt shows that it differs from the one where the program works."""
+    if doubt.kind is DoubtKind.MISSING_PATH:
+        return doubt.subject in application.record.release_paths
+    if doubt.kind is DoubtKind.PORT_TAKEN:
+        report = slot.reports.get(slot.worked_on)
+        return report is not None and report.run is not None and report.run.had_free_port
+    return True
 
 
 def most_ready(drawbacks: Mapping[str, Drawback]) -> list[str]:

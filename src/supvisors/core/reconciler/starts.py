@@ -21,6 +21,7 @@ from supvisors.core.reconciler.move_after import with_times
 from supvisors.core.reconciler.observe import as_replaced, with_self_fence
 from supvisors.core.reconciler.pauses import with_suspension
 from supvisors.core.reconciler.placement import pending_reserve
+from supvisors.core.reconciler.previous_host import previous_host
 from supvisors.core.reconciler.returns import needs_free_port, next_departure
 from supvisors.domain.immutable import replace
 
@@ -96,6 +97,7 @@ def _with_new_run(
         needs_free_port=needs_free_port(
             cluster, application, slot, attempt.cause, host, is_retry=attempt.is_retry
         ),
+        previous_host=previous_host(cluster, application, slot, attempt.cause, host),
     )
     run = with_self_fence(cluster, slot, run, slot.wanted_self_fence_s)
 

@@ -28,14 +28,25 @@ from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions,
 import supvisors
 from supvisors.domain.sections import ADDRESS_SECTION
 from supvisors.plugin.config.definitions import attach_digests
-from supvisors.plugin.config.expanded_options import ExpandedOptions
+from supvisors.plugin.config.expanded_options import ExpandedOptions, expand_options
+from supvisors.plugin.config.host_options import attach_host_options, environment_path
 from supvisors.plugin.config.rule_sections import (
     attach_sections,
     check_sections_of,
+    has_failover_option,
     sections_of,
 )
 from supvisors.plugin.config.source_files import attach_files
+from supvisors.plugin.environment.hooks import hook_fields
+from supvisors.plugin.environment.program_environment import (
+    Contents,
+    EnvironmentFile,
+    ProgramEnvironment,
+    environment_of,
+)
+from supvisors.plugin.environment.reading import Content
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.logs.directories import accepting_new_directories
 from supvisors.supervision.run_directory import (
     CONTROL_SOCKET_NAME,
     CONTROL_SOCKET_VARIABLE,
@@ -44,7 +55,7 @@ from supvisors.supervision.run_directory import (
     TAP_VARIABLE,
 )
 from supvisors.supervision.state_dir import default_state_dir
-from supvisors.text.expansion import ExpansionError, expand
+from supvisors.text.expansion import expand
 
 SECTION = "supvisors"
 PLUGIN_SECTION = "rpcinterface:supvisors"
@@ -168,13 +179,17 @@ def collect(
         environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
         directory: the directory from which the relative paths in `CLASSIC_PATHS` start.
     """
-    expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
+    expansions = _expansions(here, environ_expansions)
     if section == SECTION:
         return _collect_main_section(parser, configfile, expansions, directory)
 
-    options, problems = _expand_options(_written(parser, section), expansions)
+    options, problems = expand_options(_written(parser, section), expansions)
     file = parser.section_to_file.get(section, configfile) or ""
     return ExpandedOptions(file, options, problems)
+
+
+def _expansions(here: str | None, environ_expansions: Mapping[str, str]) -> dict[str, object]:
+    return {"host_node_name": platform.node(), **environ_expansions, "here": here}
 
 
 def _collect_main_section(
@@ -188,7 +203,7 @@ def _collect_main_section(
     in_plugin = _written(parser, PLUGIN_SECTION)
     in_plugin = {name: text for name, text in in_plugin.items() if name not in PLUGIN_OPTIONS}
     written = in_plugin | own
-    options, problems = _expand_options(written, expansions)
+    options, problems = expand_options(written, expansions)
 
     for option in CLASSIC_PATHS:
         if option in options and option not in problems:
@@ -225,21 +240,6 @@ def _collect_main_section(
             "directory": directory,
         },
     )
-
-
-def _expand_options(
-    written: Mapping[str, str], expansions: Mapping[str, object]
-) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the fields `options` and `problems` of `ExpandedOptions`."""
-    options: dict[str, str] = {}
-    problems: dict[str, str] = {}
-    for option, text in written.items():
-        try:
-            options[option] = expand(text, expansions, option)
-        except ExpansionError as error:
-            options[option] = text
-            problems[option] = f"{error.problem}. {error.fix}"
-    return options, problems
 
 
 def _written(parser: UnhosedConfigParser, section: str) -> dict[str, str]:
@@ -309,17 +309,52 @@ def collect_http_options(
     configfile: str | None,
     here: str | None,
     environ_expansions: Mapping[str, str],
+    contents: Contents,
 ) -> dict[str, dict[str, Any]]:
-    """Return the HTTP server's options by section, as JSON with `file`, `options`, `problems`."""
-    names = [SECTION, *(name for name in parser.sections() if name.startswith(HOOK_PREFIX))]
-    read = {name: collect(parser, configfile, here, environ_expansions, name) for name in names}
-    found: dict[str, dict[str, Any]] = {
-        name: {"file": each.file, "options": each.options, "problems": each.problems}
-        for name, each in read.items()
-    }
-    ours = read[SECTION].effective
-    found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(HTTP_OPTIONS)}
+    """Return the HTTP server's options by section, as the fields of its `ConfSection`.
+
+    Args:
+        contents: those of the hooks' environment files.
+    """
+    main = collect(parser, configfile, here, environ_expansions)
+    ours = {name: text for name, text in main.effective.items() if name.startswith(HTTP_OPTIONS)}
+    found = {SECTION: {"file": main.file, "options": ours, "problems": main.problems}}
+
+    names = _expansions(here, environ_expansions)
+    for section in (each for each in parser.sections() if each.startswith(HOOK_PREFIX)):
+        file = parser.section_to_file.get(section, configfile) or ""
+        fields = hook_fields(_written(parser, section), names, contents.get(section, Content()))
+        found[section] = {"file": file, **fields}
     return found
+
+
+def hook_environment_paths(
+    parser: UnhosedConfigParser, here: str | None, environ_expansions: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the path of each hook's environment file, by section."""
+    names = _expansions(here, environ_expansions)
+    hooks = (each for each in parser.sections() if each.startswith(HOOK_PREFIX))
+    return {each: path for each in hooks if (path := environment_path(parser, each, names))}
+
+
+def _attach_hook_environments(
+    options: ServerOptions, parser: UnhosedConfigParser, groups: list[ProcessGroupConfig]
+) -> None:
+    """Have the options of the hooks expanded again at each start of the HTTP server.
+
+    Only supervisord may be able to read their files, and no value may become part of a digest.
+    """
+    source = (parser, options.configfile, options.here, dict(options.environ_expansions))
+    paths = hook_environment_paths(parser, options.here, options.environ_expansions)
+
+    def convert(contents: Contents) -> dict[str, str]:
+        return {HTTP_VARIABLE: _packed(collect_http_options(*source, contents))}
+
+    for config in (config for group in groups for config in group.process_configs):
+        if paths and HTTP_VARIABLE in config.environment:
+            files = {section: EnvironmentFile(options, path) for section, path in paths.items()}
+            config.supvisors_environment = environment_of(config) or ProgramEnvironment({}, ())
+            config.supvisors_environment.add_optional(files, convert)
 
 
 def collect_checks(
@@ -387,13 +422,16 @@ def add_http_program(parser: UnhosedConfigParser, sections: Mapping[str, object]
 
     The options are passed in the program's environment, so `supervisorctl update` applies a change.
     """
-    # An environment variable is limited to 128 KB, and Supervisor cannot quote every character.
-    packed = zlib.compress(json.dumps(sections).encode()).hex()
-    variables = {CONTROL_SOCKET_VARIABLE: PATHS.control_socket, HTTP_VARIABLE: packed}
+    variables = {CONTROL_SOCKET_VARIABLE: PATHS.control_socket, HTTP_VARIABLE: _packed(sections)}
     _add_program(parser, HTTP_SECTION, "web", variables, priority="0", stopwaitsecs="3")
     user = parser.saneget(PROGRAM_SECTION, "user", "", do_expand=False)
     if user and not parser.has_option(HTTP_SECTION, "user"):
         parser.set(HTTP_SECTION, "user", user)
+
+
+def _packed(sections: Mapping[str, object]) -> str:
+    # An environment variable is limited to 128 KB, and Supervisor cannot quote every character.
+    return zlib.compress(json.dumps(sections).encode()).hex()
 
 
 def _add_program(
@@ -466,6 +504,8 @@ def _read_rule_options(
     options.supvisors_unread_options = []
     if loads_plugin(parser):
         options.supvisors_unread_options = attach_sections(options, parser, groups, PYTHON_COMMAND)
+        attach_host_options(options, parser, groups)
+        _attach_hook_environments(options, parser, groups)
         options.supvisors_sections = {group.name: sections_of(group) for group in groups}
         options.supvisors_check_sections = {each.name: check_sections_of(each) for each in groups}
         # One section for each name is enough for the agent to note a possible misspelling.
@@ -527,7 +567,7 @@ def install(guard: Guard) -> None:
         has_http_program = "http_port" in collected.options and not problem
         add_agent_program(parser, "" if problem else user, has_http_program=has_http_program)
         if has_http_program:
-            add_http_program(parser, collect_http_options(*source))
+            add_http_program(parser, collect_http_options(*source, {}))
 
     @functools.wraps(original)
     def process_groups_from_parser(
@@ -541,12 +581,13 @@ def install(guard: Guard) -> None:
 
     process_groups_from_parser.supvisors = True  # type: ignore[attr-defined]
     ServerOptions.process_groups_from_parser = process_groups_from_parser
-    _install_numbering(guard)
+    _hook_sections(guard)
 
 
-def _install_numbering(guard: Guard) -> None:
-    """Make Supervisor's parser record the index of each process, which it would otherwise drop."""
+def _hook_sections(guard: Guard) -> None:
+    """Make Supervisor's parser record the index of each process, and accept new log directories."""
     original = ServerOptions.processes_from_section
+    creates_directories = guard.wrap(_creates_directories, False)
 
     @functools.wraps(original)
     def processes_from_section(
@@ -557,11 +598,24 @@ def _install_numbering(guard: Guard) -> None:
         klass: Callable[..., ProcessConfig] | None = None,
     ) -> list[ProcessConfig]:
         factory = ConfigFactory(klass)
-        configs = original(self, parser, section, group_name, factory)
+        creates = creates_directories(self, parser, section, group_name)
+        with accepting_new_directories() if creates else contextlib.nullcontext():
+            configs = original(self, parser, section, group_name, factory)
+
+        for config in configs:
+            config.supvisors_creates_directories = creates
         guard.wrap(factory.number, None)(parser, section)
         return configs
 
     ServerOptions.processes_from_section = processes_from_section
+
+
+def _creates_directories(
+    options: ServerOptions, parser: UnhosedConfigParser, section: str, group_name: str
+) -> bool:
+    """Return whether a program has `failover` in a supervisord that runs the plugin."""
+    own = f"group:{group_name}" if parser.has_section(f"group:{group_name}") else section
+    return bool(options.supvisors.file) and has_failover_option(parser, own)
 
 
 class ConfigFactory:

@@ -1,7 +1,8 @@
 """Identifies the definition of a group by a digest, which stays equal across reloads and reboots.
 
 A digest covers commands and environments, so it could confirm the guess of a password. Only
-directors and commands of the role `admin` may receive one.
+directors and commands of the role `admin` may receive one. It covers no value in an environment
+file, but only the time at which that file was written.
 """
 
 from __future__ import annotations
@@ -12,7 +13,9 @@ from typing import Final
 
 from supervisor.options import ProcessGroupConfig, ServerOptions
 
+from supvisors.domain.digests import joined
 from supvisors.plugin.config.rule_sections import rule_values
+from supvisors.plugin.environment.program_environment import environment_of, has_same_files
 from supvisors.supervision.run_directory import CONTROL_SOCKET_VARIABLE, TAP_VARIABLE
 
 DIGEST_LENGTH: Final = 16
@@ -35,15 +38,23 @@ def attach_digests(options: ServerOptions, groups: Iterable[ProcessGroupConfig])
 
 
 def digest_of(group: ProcessGroupConfig | None) -> str:
-    """Return the digest of a group's programs and rule options, or '' for an absent group."""
-    return getattr(group, "supvisors_digest", "")
+    """Return the digest of a group, or '' for an absent one; see `domain/digests.py`."""
+    if group is None:
+        return ""
+
+    environments = filter(None, map(environment_of, group.process_configs))
+    versions = {each.version for files in environments for each in files.loaded.values()}
+    files = hashlib.sha256(ascii(sorted(versions)).encode()).hexdigest()[:DIGEST_LENGTH]
+    return joined(getattr(group, "supvisors_digest", ""), files if versions else "")
 
 
 def is_same(one: ProcessGroupConfig | None, other: ProcessGroupConfig | None) -> bool:
-    """Return whether two groups have the same programs and rule options, or are both absent."""
+    """Return whether two groups have the same options and environment files, or are absent."""
     if one is None or other is None:
         return one is other
-    return one == other and rule_values(one) == rule_values(other)
+    if one != other or rule_values(one) != rule_values(other):
+        return False
+    return all(map(has_same_files, one.process_configs, other.process_configs))
 
 
 def _canonical(value: object) -> object:

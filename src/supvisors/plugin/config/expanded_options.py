@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
+
+from supvisors.text.expansion import ExpansionError, expand
 
 
 @dataclass(frozen=True)
@@ -32,3 +35,18 @@ class ExpandedOptions:
     def effective(self) -> dict[str, str]:
         """The options including the default `state_dir`, which the agent cannot work out itself."""
         return {**self.options, "state_dir": self.state_dir} if self.state_dir else self.options
+
+
+def expand_options(
+    written: Mapping[str, str], expansions: Mapping[str, object]
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the fields `options` and `problems` of `ExpandedOptions`."""
+    options: dict[str, str] = {}
+    problems: dict[str, str] = {}
+    for option, text in written.items():
+        try:
+            options[option] = expand(text, expansions, option)
+        except ExpansionError as error:
+            options[option] = text
+            problems[option] = f"{error.problem}. {error.fix}"
+    return options, problems

@@ -31,13 +31,16 @@ def can_suspend(config: ProcessConfig) -> bool:
     return not obstacle_to_suspension(config.command or "", is_root=os.geteuid() == 0)
 
 
-def floating_ip_of(config: ProcessConfig) -> str:
-    """Return the IP address that a program holds with `supvisors-ip`, or ''."""
+def floating_ip_arguments(config: ProcessConfig) -> list[str]:
+    """Return the address and any interface that a program passes to `supvisors-ip`, or []."""
     command = config.command or ""
     found = _FLOATING_IP.search(command)
-    if found is None:
-        return ""
+    return [each.strip("'\"") for each in command[found.end() :].split()[:2]] if found else []
+
+
+def floating_ip_of(config: ProcessConfig) -> str:
+    """Return the IP address that a program holds with `supvisors-ip`, or ''."""
     try:
-        return str(ipaddress.ip_interface(command[found.end() :].split()[0].strip("'\"")).ip)
+        return str(ipaddress.ip_interface(floating_ip_arguments(config)[0]).ip)
     except (IndexError, ValueError):
         return ""

@@ -22,11 +22,14 @@ from supvisors.domain.sections import (
     ADDRESS_PROCESS,
     ADDRESS_SECTION,
     CHECK_OPTIONS,
+    FALSE_WORDS,
     GROUP_OPTIONS,
     HIDDEN_TEXT,
+    LOG_TIMESTAMPS,
     NO_LOADED_CHECKS,
     PROGRAM_OPTIONS,
     RULE_OPTIONS,
+    TRUE_WORDS,
     LoadedChecks,
     Section,
     UnreadOption,
@@ -109,8 +112,7 @@ def attach_sections(
         with_processes.update(members)
         own = headers.get(f"group:{group.name}") or next(iter(members), "")
         set_start_modes(parser, group, own)
-        is_lone_job = own.startswith("program:") and parser.has_option(own, "schedule")
-        has_failover = parser.has_option(own, "failover") or is_lone_job
+        has_failover = has_failover_option(parser, own)
         checks = {each: reader.read_checks(each, group.name, has_failover) for each in members}
         for config in group.process_configs:
             config.supvisors_loaded_checks = checks[config.supvisors_section]
@@ -120,8 +122,8 @@ def attach_sections(
 
         first = reader.read(own, group.name, RULE_OPTIONS if own in members else GROUP_OPTIONS)
         others = [reader.read(each, group.name, PROGRAM_OPTIONS) for each in members if each != own]
-        if is_lone_job:
-            first.options.setdefault("failover", ("spread", first.options["schedule"][1]))
+        if "failover" not in first.options:
+            first.options["failover"] = "spread", first.options["schedule"][1]
 
         value, _ = first.options.get("floating_address", ("", 0))
         with suppress(ValueError, IndexError):
@@ -132,6 +134,12 @@ def attach_sections(
         _attach_loaded_rules(group)
 
     return list(itertools.islice(reader.unread_options(with_processes), UNREAD_OPTIONS_MAX))
+
+
+def has_failover_option(parser: UnhosedConfigParser, own_header: str) -> bool:
+    """Return whether the section of a group, or of a program without one, gives it `failover`."""
+    is_lone_job = own_header.startswith("program:") and parser.has_option(own_header, "schedule")
+    return parser.has_option(own_header, "failover") or is_lone_job
 
 
 def _named_commands(options: ServerOptions, checks: LoadedChecks) -> dict[str, ExpandedOptions]:
@@ -221,7 +229,10 @@ class _SectionReader:
                 is_check = name in CHECK_OPTIONS and not header.startswith("group:")
                 if is_check or name in self._read_names.get(header, ()):
                     continue
-                if name in RULE_OPTIONS or similar_option(name):
+                is_invalid = (
+                    name == LOG_TIMESTAMPS and value.lower() not in TRUE_WORDS + FALSE_WORDS
+                )
+                if name in RULE_OPTIONS or similar_option(name) or is_invalid:
                     yield UnreadOption(
                         header,
                         _valid(self._file(header)),

@@ -30,3 +30,9 @@ def without_command_line(text: str, command: str) -> str:
         if not _PROGRAM_NAME.fullmatch(words):
             text = text.replace(repr(words), HIDDEN)
     return text
+
+
+def shown_executable(command: str) -> str:
+    """Return the first word of a valid command if that is a plain name or path, otherwise ''."""
+    word = shlex.split(command)[0]
+    return word if _PROGRAM_NAME.fullmatch(word) else ""

@@ -1,31 +1,32 @@
 """Examines whether this host could start its programs with `failover`, before it has to.
 
-A child process accesses the files and the user database, either of which may hang. The results
-reach the directors in the reports of the programs, and name no path. `ReleaseExamination` does the
-same for the definitions that an update would load.
+The results of each `Examination` reach the directors in the reports of the programs.
+`ReleaseExamination` does the same for the definitions that an update would load.
 """
 
 from __future__ import annotations
 
-import functools
-import mmap
-import os
-import pwd
-import signal
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from supervisor import events
-from supervisor.options import ProcessConfig, ProcessException, ServerOptions
-from supervisor.process import Subprocess
+from supervisor.options import ProcessConfig, ServerOptions
 
-from supvisors.domain.runs import EXAMINATION_TIMEOUT_S, MISSING_FILES, Defect, GroupRule
+from supvisors.domain.runs import (
+    EXAMINATION_TIMEOUT_S,
+    MISSING_FILES,
+    USUAL_DOUBTS,
+    Defect,
+    GroupRule,
+)
 from supvisors.plugin.config.rule_sections import sections_of
+from supvisors.plugin.control.checked_ports import CheckedPorts
+from supvisors.plugin.control.examination import Examination, Findings, Subject
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.main_loop.child_process import ChildProcess
 from supvisors.plugin.update.group_change import GroupChangedEvent
+from supvisors.supervision.runs.programs import ProgramFitness
 from supvisors.supervision.runs.tracker import RunTracker
 
 if TYPE_CHECKING:
@@ -33,11 +34,10 @@ if TYPE_CHECKING:
 
 #: The pause between two examinations. While a program is unfit, every tick of 5 s begins one.
 PERIOD_S: Final = 180
+#: The pause after one of the `USUAL_DOUBTS`, which many a healthy standby has for ever.
+USUAL_DOUBT_PERIOD_S: Final = 30
 #: The result of a requested examination is kept for this long, for the caller that polls for it.
 FRESH_S: Final = 1
-
-#: The child writes the index of each program's result. A byte that it has not reached is 0.
-_RESULTS: Final = (None, *Defect)
 
 
 class Fitness:
@@ -55,10 +55,9 @@ class Fitness:
         self._now_s = now_s
         self._supervisord: Supervisor | None = None
         self._child = ChildProcess(guard.wrap(self._handle_exit, None))
+        self._ports = CheckedPorts(tracker)
 
-        #: The namespecs of the current examination, and the memory that has their results.
-        self._examined: list[str] = []
-        self._results: mmap.mmap  # set by `_start`
+        self._examination = Examination({})
         self._began_s = 0.0
         self._ended_s = 0.0
         #: A definition has changed since the current examination began.
@@ -68,9 +67,9 @@ class Fitness:
         self._group_rules: tuple[GroupRule, ...] = ()
 
         #: The last results, including those of running programs, and when they were begun.
-        self._defects: dict[str, Defect] = {}
-        self._defects_s = 0.0
-        self._is_unfit = False
+        self._findings: dict[str, Findings] = {}
+        self._findings_s = 0.0
+        self._pause_s: float = PERIOD_S
         self._prepared: dict[str, Defect] = {}
 
     def begin(self, supervisord: Supervisor) -> None:
@@ -98,7 +97,7 @@ class Fitness:
         """Begin the periodic examination if it is due, or end one that has timed out."""
         if self._child.pid:
             self._check_timeout()
-        elif self._is_unfit or self._now_s() >= self._ended_s + PERIOD_S:
+        elif self._now_s() >= self._ended_s + self._pause_s:
             self._start()
 
     def refresh(self) -> bool:
@@ -125,21 +124,24 @@ class Fitness:
         if self._supervisord is None:
             return
 
-        processes = dict(self._failover_processes(self._supervisord))
+        self._examination = Examination(dict(self._subjects(self._supervisord)))
         self._is_outdated = False
-        self._examined = list(processes)
         self._began_s = self._now_s()
-        if not processes:
+        if self._examination.subjects:
+            self._child.start(self._examination.run_as_child)
+        else:
             self._take_results()
-            return
 
-        self._results = mmap.mmap(-1, len(processes))
-        self._child.start(functools.partial(_examine_all, list(processes.values()), self._results))
-
-    def _failover_processes(self, supervisord: Supervisor) -> Iterator[tuple[str, ProcessConfig]]:
+    def _subjects(self, supervisord: Supervisor) -> Iterator[tuple[str, Subject]]:
         for name, group in supervisord.process_groups.items():
-            if sections_of(group.config) or self._tracker.conditions.has_failover(name):
-                yield from ((f"{name}:{key}", each.config) for key, each in group.processes.items())
+            if not sections_of(group.config) and not self._tracker.conditions.has_failover(name):
+                continue
+
+            # Otherwise the port of a check may belong to the application itself.
+            is_idle = not any(each.pid for each in group.processes.values())
+            for key, process in group.processes.items():
+                endpoint = self._ports.endpoint_of(name, process) if is_idle else None
+                yield f"{name}:{key}", Subject(process.config, endpoint)
 
     def _check_timeout(self) -> bool:
         """Return whether the child has timed out. No other is started before it has exited."""
@@ -159,24 +161,30 @@ class Fitness:
             self._take_results()
 
     def _take_results(self) -> None:
-        defects = {}
-        for index, namespec in enumerate(self._examined):
-            before = self._defects.get(namespec, Defect.NONE)
-            found = _RESULTS[self._results[index]]
-            defects[namespec] = before if found is None else found
+        results = self._examination.results()
+        findings = {}
+        for namespec in self._examination.subjects:
+            before = self._findings.get(namespec, Findings())
+            found = findings[namespec] = results.get(namespec, before)
 
-            is_created = before in MISSING_FILES and found is Defect.NONE
+            is_created = before.defect in MISSING_FILES and found.defect is Defect.NONE
             if is_created and self._has_init_job_run(namespec):
-                self._prepared[namespec] = before
+                self._prepared[namespec] = before.defect
 
-        self._prepared = {name: each for name, each in self._prepared.items() if name in defects}
-        self._defects = defects
-        self._defects_s = self._began_s
+        self._prepared = {name: each for name, each in self._prepared.items() if name in findings}
+        self._findings = findings
+        self._findings_s = self._began_s
         self._ended_s = self._now_s()
 
-        idle = {name: each for name, each in defects.items() if each and not self._is_running(name)}
-        self._is_unfit = bool(idle)
-        self._tracker.programs.set_fitness(idle, dict(self._prepared))
+        idle = {name: each for name, each in findings.items() if not self._is_running(name)}
+        self._pause_s = min(map(_pause_after_s, idle.values()), default=PERIOD_S)
+
+        fitness = {}
+        for namespec in findings:
+            defect, detail, doubts, _ = idle.get(namespec, Findings())
+            prepared = self._prepared.get(namespec, Defect.NONE)
+            fitness[namespec] = ProgramFitness(defect, prepared, detail, doubts)
+        self._tracker.programs.set_fitness(fitness)
 
     def _is_running(self, namespec: str) -> bool:
         return self._tracker.programs.get(namespec).is_running
@@ -187,9 +195,17 @@ class Fitness:
             job = self._tracker.programs.get(instruction.namespec)
             if not instruction.is_init_job or job.namespec == namespec or job.spawned_s is None:
                 continue
-            if job.active_run is not None or job.changed_s >= self._defects_s:
+            if job.active_run is not None or job.changed_s >= self._findings_s:
                 return True
         return False
+
+
+def _pause_after_s(findings: Findings) -> float:
+    """Return how soon a program is examined again, so that a repair ends its warning."""
+    kinds = {each.kind for each in findings.doubts}
+    if findings.defect or kinds - USUAL_DOUBTS:
+        return 0
+    return USUAL_DOUBT_PERIOD_S if kinds else PERIOD_S
 
 
 class ReleaseExamination:
@@ -200,107 +216,25 @@ class ReleaseExamination:
     """
 
     def __init__(self, options: ServerOptions, configs: Mapping[str, ProcessConfig]) -> None:
-        self._examined = list(configs)
+        self._examination = Examination({name: Subject(each) for name, each in configs.items()})
         self._deadline_s = time.monotonic() + EXAMINATION_TIMEOUT_S
         self._child = ChildProcess(lambda _code: None)
         self._child.attach(options)
         if configs:
-            self._results = mmap.mmap(-1, len(configs))
-            self._child.start(functools.partial(_examine_all, [*configs.values()], self._results))
+            self._child.start(self._examination.run_as_child)
 
     def defects(self) -> dict[str, Defect] | None:
-        """Return the findings by namespec, or None while the examination is in progress."""
+        """Return the defects by namespec, or None while the examination is in progress."""
         if self._child.pid and time.monotonic() < self._deadline_s:
             return None
         self.cancel()
+        return {name: each.defect for name, each in self.findings().items() if each.defect}
 
-        defects = {}
-        for index, namespec in enumerate(self._examined):
-            found = _RESULTS[self._results[index]]
-            if found is None:  # the child hung at an earlier program
-                defects[namespec] = Defect.TIMEOUT
-            elif found is not Defect.NONE:
-                defects[namespec] = found
-        return defects
+    def findings(self) -> dict[str, Findings]:
+        """Return all that it has found. Programs that the child has not reached have timed out."""
+        timeouts = dict.fromkeys(self._examination.subjects, Findings(Defect.TIMEOUT))
+        return timeouts | self._examination.results()
 
     def cancel(self) -> None:
         """Kill the child without waiting for it."""
         self._child.kill()
-
-
-# --- in the child --------------------------------------------------------------------------
-
-
-def _examine_all(configs: list[ProcessConfig], results: mmap.mmap) -> None:
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    signal.alarm(EXAMINATION_TIMEOUT_S)  # the agent may have died, and no longer polls
-    for index, config in enumerate(configs):
-        results[index] = _RESULTS.index(Defect.TIMEOUT)  # this remains if the next call hangs
-        results[index] = _RESULTS.index(_examine(config))
-
-
-def _examine(config: ProcessConfig) -> Defect:
-    """Take the steps of Supervisor's spawn, and return the first that would fail."""
-    try:
-        executable, _ = Subprocess(config).get_execv_args()
-    except (ProcessException, ValueError):
-        executable = ""
-
-    try:
-        with _as_user(config.uid):
-            directory = config.directory or os.curdir
-            if config.directory and not (os.path.isdir(directory) and _may_execute(directory)):
-                return Defect.DIRECTORY
-
-            # A relative path is executed from the program's directory.
-            if not executable or not _may_execute(os.path.join(directory, executable)):
-                return Defect.EXECUTABLE
-    except (KeyError, PermissionError):
-        return Defect.USER
-    except ValueError:  # a path has a null character
-        return Defect.EXECUTABLE
-
-    # supervisord opens the logs itself. Only a file is a string, unlike NONE and a pending AUTO.
-    logs = (config.stdout_logfile, config.stderr_logfile)
-    if not all(_has_log_directory(each) for each in logs if isinstance(each, str)):
-        return Defect.LOG
-    return Defect.NONE
-
-
-def _has_log_directory(path: str) -> bool:
-    # In a container, the log is often /dev/stdout. The child has closed that descriptor.
-    target = os.path.realpath(path)
-    if target.startswith("/proc/") or os.path.exists(target):
-        return True
-
-    directory = os.path.dirname(target)
-    return os.path.isdir(directory) and os.access(directory, os.W_OK | os.X_OK)
-
-
-def _may_execute(path: str) -> bool:
-    return os.access(path, os.X_OK, effective_ids=True)
-
-
-@contextmanager
-def _as_user(uid: int | None) -> Iterator[None]:
-    """Switch to the effective IDs of a user, if supervisord runs as another.
-
-    Raises:
-        KeyError: the user has no account.
-        PermissionError: supervisord does not run as root.
-    """
-    account = None if uid is None else pwd.getpwuid(uid)
-    if account is None or account.pw_uid == os.getuid():
-        yield
-        return
-
-    own_groups = os.getgroups()
-    os.initgroups(account.pw_name, account.pw_gid)
-    os.setegid(account.pw_gid)
-    os.seteuid(account.pw_uid)
-    try:
-        yield
-    finally:
-        os.seteuid(os.getuid())
-        os.setegid(os.getgid())
-        os.setgroups(own_groups)

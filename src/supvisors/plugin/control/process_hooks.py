@@ -23,7 +23,8 @@ from supervisor.options import ProcessException, split_namespec
 from supervisor.process import ProcessGroupBase, Subprocess
 from supervisor.states import STOPPED_STATES, ProcessStates
 
-from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, Run, StartMode
+from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, Run, RunCommand, StartMode
+from supvisors.plugin.config.host_options import has_timestamps
 from supvisors.plugin.config.program_kind import floating_ip_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.causes import Causes
@@ -32,11 +33,16 @@ from supvisors.plugin.control.failed_spawns import forget_closed_pipes
 from supvisors.plugin.control.fence_guards import FenceGuard
 from supvisors.plugin.control.notify_socket import NotifySocket
 from supvisors.plugin.control.process_health import ProcessHealth
+from supvisors.plugin.environment.program_environment import environment_of, full_environment
+from supvisors.plugin.environment.reading import Content
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.logs.directories import create_directories
 from supvisors.plugin.logs.log_reading import ProgramLog
+from supvisors.plugin.logs.timestamps import stamp_lines
 from supvisors.plugin.rpc.callers import is_local
 from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
 from supvisors.supervision.process_tree import has_other_end
+from supvisors.text.timestamps import LineStamper
 
 if TYPE_CHECKING:
     from supervisor.supervisord import Supervisor
@@ -89,10 +95,13 @@ class ProcessHooks:
         stopped_s: when the last stop began, on `time.monotonic`.
         suspended_since_s: since when the permit guard has suspended the process, or None.
         suspended_s: for how long the current process was suspended before.
+        command: the master's command that has begun the current run, or None.
     """
 
     suspended_since_s: float | None = None
     suspended_s = 0.0
+    command: RunCommand | None = None
+    notify: NotifySocket | None = None
 
     def __init__(
         self,
@@ -120,7 +129,6 @@ class ProcessHooks:
             if isinstance(path := getattr(process.config, f"{channel}_logfile"), str)
         }
         self.log_starts: dict[str, tuple[int, int]] = {}
-        self.notify: NotifySocket | None = None
         self.spawned_mono_ns = 0
         self.descendants: tuple[tuple[int, int], ...] = ()
         self.stopped_s = 0.0
@@ -137,9 +145,10 @@ class ProcessHooks:
         self._flush = guard.wrap(flush, None)
         self._defers_exit = guard.wrap(defers_exit, False)
         self._fence_guard: FenceGuard | None = None
+        self._instruction_of = guard.wrap(instruction_of, Instruction(""))
 
         self._override_spawn()
-        self._override_finish(guard.wrap(instruction_of, Instruction("")))
+        self._override_finish()
         self._override_arguments(arm_fence_guard)
         self._override_causes()
 
@@ -147,6 +156,9 @@ class ProcessHooks:
         process = self.process
         record_start = self._guard.wrap(self.causes.record_start, None)
         watch_logs = self._guard.wrap(self._watch_logs, None)
+        stampers = {each: LineStamper() for each in self.logs if has_timestamps(process.config)}
+        prepare_logs = self._guard.wrap(create_directories, None)
+        prepare_logs(process.config, is_start=False)
         spawn = process.spawn
 
         def spawn_with_pid() -> int | None:
@@ -154,11 +166,12 @@ class ProcessHooks:
                 return None
             self.spawns += 1
             record_start(process.state)
+            prepare_logs(process.config, is_start=True)
             try:
                 return spawn()
             finally:
                 self._flush(self)
-                watch_logs()
+                watch_logs(stampers)
                 if not process.pid:
                     forget_closed_pipes(process)
 
@@ -177,16 +190,21 @@ class ProcessHooks:
                 if floating_ip_of(process.config):  # it looks there for the hosts and a pause
                     options = process.config.options.supvisors.effective
                     os.environ["SUPVISORS_STATE_DIR"] = options["state_dir"].strip()
+                if self._instruction_of(self.namespec).is_init_job:
+                    command = self.command or RunCommand("", 0)
+                    os.environ["SUPVISORS_PREVIOUS_HOST"] = command.previous_host
+                    os.environ["SUPVISORS_MOVE_REASON"] = command.move_reason
             try:
+                process.config.environment = full_environment(process.config)
                 if self._fence_guard is not None:
                     self._fence_guard.add_this_process(self.namespec, process.config.stopsignal)
-            except Exception:  # it must not run without its guard
+            except Exception:  # it must not run without its variables or its guard
                 os._exit(127)
             spawn_as_child(*arguments, **keywords)
 
         process._spawn_as_child = prepare_and_exec
 
-    def _override_finish(self, instruction_of: Callable[[str], Instruction]) -> None:
+    def _override_finish(self) -> None:
         process = self.process
         finish = process.finish
 
@@ -194,7 +212,7 @@ class ProcessHooks:
             self._wait_status = status
             self._is_exit_deferred = False
             started_s = process.laststart
-            if self._may_end_early(instruction_of(self.namespec), status):
+            if self._may_end_early(self._instruction_of(self.namespec), status):
                 process.laststart -= process.config.startsecs  # or Supervisor would run it again
             try:
                 finish(pid, status)
@@ -237,10 +255,20 @@ class ProcessHooks:
             if self.extra_args:
                 argv = [*argv, *shlex.split(self.extra_args)]
             if process.state == ProcessStates.STARTING:  # Supervisor handles an error only here
+                self._read_environment()
                 self._require_fence_guard(arm_fence_guard)
             return filename, argv
 
         process.get_execv_args = execv_args_with_extra
+
+    def _read_environment(self) -> None:
+        environment = environment_of(self.process.config)
+        if environment is None or self.process.pid:
+            return
+
+        internal_error = Content({}, "the environment file was not read", "see supervisord's log")
+        if failed := self._guard.wrap(environment.read, internal_error)():
+            raise ProcessException(f"{failed.problem}. Hint: {failed.hint}")
 
     def _require_fence_guard(self, arm: Callable[[str], FenceGuard | None]) -> None:
         try:
@@ -251,7 +279,7 @@ class ProcessHooks:
                 "on processes and open files, and that supervisord's Python has ctypes"
             ) from error
 
-    def _watch_logs(self) -> None:
+    def _watch_logs(self, stampers: dict[str, LineStamper]) -> None:
         """Observe the log files that Supervisor has opened for a new run."""
         for dispatcher in self.process.dispatchers.values():
             # The standard output of an event listener has only a `childlog`.
@@ -263,6 +291,8 @@ class ProcessHooks:
                     log = self.logs[dispatcher.channel]
                     log.watch(handler, self._guard.wrap)
                     self.log_starts[dispatcher.channel] = log.observed_end()
+                    if dispatcher.channel in stampers:
+                        stamp_lines(handler, stampers[dispatcher.channel])
 
     def _override_causes(self) -> None:
         process = self.process

@@ -433,6 +433,7 @@ class RunControl:
         if rejection := self._guard.wrap(self._begin_run, None)(hooks, command):
             raise self.fault(hooks, rejection)
 
+        hooks.command = command
         spawns = hooks.spawns
         error = "Supervisor did not spawn the process"
         try:

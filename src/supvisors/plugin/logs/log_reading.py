@@ -28,8 +28,8 @@ from typing import IO, Final, NamedTuple
 
 from supervisor.loggers import FileHandler
 
+from supvisors.files.path_walk import open_walking
 from supvisors.files.reading import UnreadableFileError
-from supvisors.plugin.logs.path_walk import open_walking
 
 #: The number of rotated files that a slow reader can catch up on.
 BACKUPS_MAX: Final = 100

@@ -66,18 +66,27 @@ class ChildProcess:
 
     def wait(self) -> bool:
         """Wait for the child to exit. If that takes too long, kill it and return False."""
-        deadline_s = time.monotonic() + WAIT_TIMEOUT_S
+        if self.has_exited():
+            return True
+        self.kill()  # otherwise it could overwrite a file of the next supervisord
+        self._on_exit(errno.ETIMEDOUT)
+        return False
+
+    def has_exited(self, timeout_s: float = WAIT_TIMEOUT_S) -> bool:
+        """Wait for the child to exit; return False if it is still running after the timeout."""
+        deadline_s = time.monotonic() + timeout_s
         while self.pid:
-            pid, status = os.waitpid(self.pid, os.WNOHANG)
+            try:
+                pid, status = os.waitpid(self.pid, os.WNOHANG)
+            except ChildProcessError:  # it was reaped after a reload, or this is its sibling
+                pid, status = self.pid, signal.SIGKILL
             if pid:
-                del self._pid_history[pid]
+                self._pid_history.pop(pid, None)
                 self.finish(pid, status)
-            elif time.monotonic() > deadline_s:
-                self.kill()  # otherwise it could overwrite a file of the next supervisord
-                self._on_exit(errno.ETIMEDOUT)
+            elif time.monotonic() >= deadline_s:
                 return False
             else:
-                time.sleep(0.002)
+                time.sleep(0.0005)
         return True
 
 

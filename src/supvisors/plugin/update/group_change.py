@@ -18,6 +18,7 @@ from supvisors.plugin.config.start_mode import is_job, start_mode_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.control.stop_order import application_order, next_to_stop
+from supvisors.plugin.environment.program_environment import changed_files
 from supvisors.plugin.own_programs.agent_program import is_own_program
 from supvisors.supervision.run_directory import TAP_VARIABLE
 from supvisors.supervision.runs.tracker import REPLACED_BY_UPDATE
@@ -73,15 +74,20 @@ class GroupChange:
         # The processes of an event listener pool or a FastCGI group share a buffer or a socket.
         is_plain = type(self.old) is type(new) is ProcessGroupConfig
         has_own_program = any(is_own_program(hooks.process) for hooks in members)
-        has_only_new_rules = (
-            new is not None and self.old == new and set(members).isdisjoint(interrupted)
-        )
+        rotated = {
+            hooks
+            for hooks in members
+            if hooks.name in self.configs
+            if changed_files(hooks.process.config, self.configs[hooks.name])
+        }
+        replaced = rotated.union(interrupted)
+        has_only_new_rules = new is not None and self.old == new and replaced.isdisjoint(members)
         self._is_in_place = has_only_new_rules or (is_plain and not has_own_program)
         self.outdated = [
             hooks
             for hooks in members
             if hooks.process.config != self.configs.get(hooks.name)
-            or hooks in interrupted
+            or hooks in replaced
             or not self._is_in_place
         ]
         outdated = set(self.outdated)

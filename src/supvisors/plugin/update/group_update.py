@@ -23,6 +23,7 @@ from supvisors.domain.deployments import StepAction, StepCommand, StepReport, St
 from supvisors.domain.runs import BY_UPDATE, Phase, UpdateStage
 from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.environment.reverted_files import RevertedFiles
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.update.file_comparison import FileComparison
 from supvisors.plugin.update.group_change import GroupChange
@@ -101,6 +102,7 @@ class GroupUpdate:
         self, guard: Guard, supervisord: Supervisor, soon: Callable[[], None], runs: RunControl
     ) -> None:
         self.comparison = FileComparison(guard, supervisord)
+        self.reverted_files = RevertedFiles(supervisord)
         self._runs = runs
         self._tracker = runs.tracker
         self._guard = guard
@@ -116,13 +118,18 @@ class GroupUpdate:
 
     # --- requests --------------------------------------------------------------------------
 
-    def reread(self, *, is_preview: bool = False) -> dict[str, Any]:
+    def reread(self, *, is_preview: bool = False, key: str = "") -> dict[str, Any]:
         """Reread the configuration, and return what a deployment would change; see `preview`.
 
         Raises:
             RPCError: the configuration is invalid, or supervisord is shutting down.
         """
-        return preview(read_files(self._supervisord, self._runs, is_preview=is_preview), self._runs)
+        try:
+            reading = read_files(self._supervisord, self._runs, is_preview=is_preview)
+        except RPCError:
+            self.comparison.compare()  # the operator may overlook that this host would not boot
+            raise
+        return preview(reading, self._runs, key)
 
     def failure_output(self) -> str:
         """Return the end of the output of the program that has failed the last deployment."""
@@ -252,6 +259,12 @@ class GroupUpdate:
 
         # A group whose stop was interrupted still has its old definition, but must start again.
         touched = {hooks.group for hooks in step.interrupted}
+
+        # A standby has loaded nothing, but would read the new values at its first start.
+        rotated = touched.union(step.command.rotated)
+        previous = (step.previous.get(name) or self._loaded_config(name) for name in rotated)
+        self.reverted_files.reject(filter(None, previous))
+
         changes = [
             self._change(name, old)
             for name, old in step.previous.items()
@@ -262,6 +275,7 @@ class GroupUpdate:
                 "warn", f"reverting the update: {step.failure or 'the master has requested it'}"
             )
 
+        self.reverted_files.poll()
         step.switched_off = self._switched_on(changes)
         step.progress.transition(Event.REVERT)
         self._begin_loading(changes, [])
@@ -559,6 +573,7 @@ class GroupUpdate:
             step.trial.end_tests(change.name)
 
         report_loaded_sections(self._supervisord)
+        self.reverted_files.poll()
         self._report_stages()
         self._guard.log("info", f"the update has {change.kind} the group {change.name}")
         self._soon()

@@ -14,12 +14,16 @@ from supervisor.options import ProcessConfig
 
 from supvisors.domain.sections import check_arguments
 from supvisors.plugin.config.config_hook import section_of, written_options_of
+from supvisors.plugin.config.host_options import FILES_VARIABLE, TIMESTAMPS_VARIABLE
+from supvisors.plugin.environment.program_environment import changed_files, full_environment
 from supvisors.plugin.update.group_change import GroupChange
+from supvisors.text.command_paths import argument_value, command_words
 
 #: The options whose values are shown in full. Options of other plugins are not shown at all, and
 #: the preview lists the cluster's rules separately.
 _PLAIN_OPTIONS: Final = frozenset(
-    "autorestart autostart buffer_size directory events exitcodes killasgroup memory_limit "
+    "autorestart autostart buffer_size directory environment_file events exitcodes killasgroup "
+    "log_timestamps memory_limit "
     "numprocs numprocs_start priority process_name redirect_stderr result_handler socket "
     "socket_backlog socket_mode socket_owner startretries startsecs stderr_capture_maxbytes "
     "stderr_events_enabled stderr_logfile stderr_logfile_backups stderr_logfile_maxbytes "
@@ -68,14 +72,21 @@ def _changes_of(old: ProcessConfig, new: ProcessConfig) -> dict[str, str]:
     is_comparable = is_rewritten or old.name == new.name
     if is_comparable and (names := _changed_variables(old, new)):
         phrases["environment"] = ", ".join(names)
+
+    if changed_files(old, new):
+        names = _differing_names(full_environment(old), full_environment(new))
+        phrases.setdefault("environment_file", ", ".join(names) or _HIDDEN)
     return phrases
 
 
 def _changed_variables(old: ProcessConfig, new: ProcessConfig) -> list[str]:
     """Return the names of the variables that differ, including those of `[supervisord]`."""
-    before = old.environment or {}
-    after = new.environment or {}
-    return sorted(name for name in before | after if before.get(name) != after.get(name))
+    return _differing_names(old.environment or {}, new.environment or {})
+
+
+def _differing_names(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
+    names = {*before, *after} - {FILES_VARIABLE, TIMESTAMPS_VARIABLE}
+    return sorted(name for name in names if before.get(name) != after.get(name))
 
 
 def written_changes(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
@@ -90,7 +101,7 @@ def written_changes(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str,
         if option in _PLAIN_OPTIONS:
             phrases[option] = f"{before or '(default)'} -> {after or '(default)'}"
         elif option == "command":
-            phrases[option] = _command_change(_words(before), _words(after))
+            phrases[option] = _command_change(command_words(before), command_words(after))
         elif option in ("readiness", "liveness"):
             phrases[option] = _differing(_arguments(before), _arguments(after), _public_argument)
         elif option in ("environment", "serverurl"):
@@ -119,17 +130,12 @@ def _differing(old: list[str], new: list[str], show: Callable[[str], str]) -> st
     return text
 
 
-def _words(command: str) -> list[str]:
-    """Split a command, including the script of `sh -c`, which would otherwise be one word."""
-    return [word.strip("\"';") for word in command.split()]
-
-
 def _as_path(word: str) -> str:
     """Return a word, or the value of an argument such as `--chdir=/srv`, if that is a path.
 
     An unexpanded variable counts as one. The result is '' for any other word.
     """
-    value = word.partition("=")[2].lstrip("\"'") or word
+    value = argument_value(word)
     return value if any(each.fullmatch(value) for each in (_PATH, _FILE, _VARIABLE)) else ""
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import hmac
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -20,11 +21,13 @@ from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.config.rule_sections import check_commands_of, check_sections_of, sections_of
 from supvisors.plugin.config.source_files import files_of
 from supvisors.plugin.config.start_mode import start_mode_of
-from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_in
+from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks, hooks_in
 from supvisors.plugin.control.run_control import RunControl
+from supvisors.plugin.environment.program_environment import changed_files, environment_of
 from supvisors.plugin.update.group_change import GroupChange
 from supvisors.plugin.update.option_changes import option_changes
 from supvisors.plugin.update.trial import condition
+from supvisors.text.command_paths import command_paths
 from supvisors.text.expansion import strict_expansion, without_environment
 
 if TYPE_CHECKING:
@@ -164,8 +167,12 @@ def report_loaded_sections(supervisord: Supervisor) -> None:
     options.supvisors_check_sections = {each.name: check_sections_of(each) for each in loaded}
 
 
-def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
-    """Return the fields of a `RereadBody` that the plugin knows, and `Reading.facts`."""
+def preview(reading: Reading, runs: RunControl, key: str) -> dict[str, Any]:
+    """Return the fields of a `RereadBody` that the plugin knows, and `Reading.facts`.
+
+    Args:
+        key: a secret that all hosts get for this one reading, or ''.
+    """
     changes = reading.changes
     members = [hooks for each in changes for hooks in hooks_in(each.group)]
     return {
@@ -198,8 +205,49 @@ def preview(reading: Reading, runs: RunControl) -> dict[str, Any]:
             each.name: [reported_digest(each.old), reported_digest(each.new)] for each in changes
         },
         "digest": reading.digest,
+        "environments": _environment_digests(reading.configs, key) if key else {},
+        "rotated": {each.name: found for each in changes if (found := _rotated_files(each))},
         **reading.facts,
     }
+
+
+def _environment_digests(
+    groups: Mapping[str, ProcessGroupConfig], key: str
+) -> dict[str, dict[str, str]]:
+    """Return a keyed digest of each usable environment file, by group and section."""
+    found: dict[str, dict[str, str]] = {}
+    for name, group in groups.items():
+        environments = filter(None, map(environment_of, group.process_configs))
+        contents = {header: each for files in environments for header, each in files.loaded.items()}
+        for header, content in contents.items():
+            if not content.problem:
+                text = json.dumps(content.values, sort_keys=True)
+                digest = hmac.digest(key.encode(), text.encode(), "sha256").hex()
+                found.setdefault(name, {})[header] = digest[:DIGEST_LENGTH]
+    return found
+
+
+def _rotated_files(change: GroupChange) -> list[str]:
+    """Return the sections whose environment file has other values than the processes."""
+    kept = (hooks for hooks in change.outdated if hooks.name in change.configs)
+    pairs = ((hooks.process.config, change.configs[hooks.name]) for hooks in kept)
+    return sorted({header for old, new in pairs for header in changed_files(old, new)})
+
+
+def new_paths(
+    supervisord: Supervisor, existing: Mapping[str, Collection[str]]
+) -> dict[str, list[str]]:
+    """Return, by group, the paths that exist and that the loaded commands do not have.
+
+    Args:
+        existing: by namespec, the `command_paths` of a new definition that exist.
+    """
+    found: dict[str, list[str]] = {}
+    for namespec, paths in existing.items():
+        if (hooks := find_hooks(supervisord, namespec)) is not None:
+            loaded = command_paths(hooks.process.config.command, supervisord.options.here or "")
+            found[hooks.group] = sorted({*found.get(hooks.group, ()), *paths} - loaded.keys())
+    return {group: paths for group, paths in found.items() if paths}
 
 
 def new_definitions(

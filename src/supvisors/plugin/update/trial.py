@@ -11,10 +11,12 @@ from supervisor.states import ProcessStates
 
 from supvisors.domain.deployments import StepReport, StepState
 from supvisors.domain.runs import HealthState, Phase, ProgramKind
+from supvisors.plugin.config.host_options import has_timestamps
 from supvisors.plugin.config.program_kind import kind_of
 from supvisors.plugin.control.process_hooks import ProcessHooks, find_hooks
 from supvisors.plugin.logs.log_reading import ProgramLog
 from supvisors.supervision.runs.tracker import RunTracker
+from supvisors.text.timestamps import without_timestamps
 
 if TYPE_CHECKING:
     from supervisor.supervisord import Supervisor
@@ -342,6 +344,8 @@ class Trial:
             offset = max(end - OUTPUT_BYTES_MAX, start if file_id == current_id else 0)
             with suppress(OSError):
                 text = log.read(OUTPUT_BYTES_MAX, offset, 0).text.strip("\n")
+                if has_timestamps(hooks.process.config):  # they would hide the repeats
+                    text = without_timestamps(text)
                 texts.append(text.split("\n", 1)[-1] if offset > start else text)
         return "\n".join(map(_without_repeats, filter(None, texts)))
 

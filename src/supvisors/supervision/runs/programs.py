@@ -10,6 +10,7 @@ from supvisors.domain.runs import (
     ACTIVE_PHASES,
     PROGRAMS_MAX,
     Defect,
+    Doubt,
     HealthState,
     Instruction,
     Origin,
@@ -22,6 +23,18 @@ from supvisors.domain.runs import (
 ERROR_LENGTH_MAX: Final = 200
 #: `Program.awaited_check` until the agent has named one.
 ANY_CHECK: Final = "health"
+
+
+class ProgramFitness(NamedTuple):
+    """The fields of a `ProgramReport` that come from the last examination."""
+
+    defect: Defect = Defect.NONE
+    prepared: Defect = Defect.NONE
+    defect_detail: str = ""
+    doubts: tuple[Doubt, ...] = ()
+
+
+_FIT: Final = ProgramFitness()
 
 
 class LocalStop(NamedTuple):
@@ -116,8 +129,7 @@ class ProgramTable:
         self._programs: dict[str, Program] = {}
         self._changed: dict[str, None] = {}
         self._stages: Mapping[str, UpdateStage] = {}
-        self._defects: Mapping[str, Defect] = {}
-        self._prepared: Mapping[str, Defect] = {}
+        self._fitness: Mapping[str, ProgramFitness] = {}
         self._paused: Set[str] = frozenset()
         self._paused_with_self_fence: Set[str] = frozenset()
         #: The highest run ID of any program whose record was dropped.
@@ -205,11 +217,11 @@ class ProgramTable:
             report = replace(report, is_paused=not report.is_paused)
 
         stage = self._stages.get(report.namespec, UpdateStage.NONE)
-        defect = self._defects.get(report.namespec, Defect.NONE)
-        prepared = self._prepared.get(report.namespec, Defect.NONE)
-        if (report.update, report.defect, report.prepared) == (stage, defect, prepared):
+        fitness = self._fitness.get(report.namespec, _FIT)
+        reported = (report.defect, report.prepared, report.defect_detail, report.doubts)
+        if (report.update, reported) == (stage, fitness):
             return report
-        return replace(report, update=stage, defect=defect, prepared=prepared)
+        return replace(report, update=stage, **fitness._asdict())
 
     def put(self, report: ProgramReport) -> None:
         """Store a report, and have `take_changes` return it."""
@@ -223,12 +235,11 @@ class ProgramTable:
         for name in sorted(changed):
             self.put(self.report(name))
 
-    def set_fitness(self, defects: Mapping[str, Defect], prepared: Mapping[str, Defect]) -> None:
-        """Set `defect` and `prepared` in the given programs' reports, and clear all others."""
-        changed = {name for name, _ in self._defects.items() ^ defects.items()}
-        changed.update(name for name, _ in self._prepared.items() ^ prepared.items())
-        self._defects = defects
-        self._prepared = prepared
+    def set_fitness(self, results: Mapping[str, ProgramFitness]) -> None:
+        """Put the results of an examination in these programs' reports, and clear all others."""
+        results = {name: each for name, each in results.items() if each != _FIT}
+        changed = {name for name, _ in self._fitness.items() ^ results.items()}
+        self._fitness = results
         self._publish_again(changed)
 
     def apply_pauses(self, instructions: Iterable[Instruction]) -> None:

@@ -12,6 +12,7 @@ from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import (
     APPLICATION_PAUSED,
     HTTP_NOT_ANSWERING,
+    NO_STANDBY,
     PROBLEM_OF_PHASE,
     PROGRAMS_SUSPENDED,
     REPORTED_BY,
@@ -166,8 +167,18 @@ def warning_conditions(summary: ClusterSummary) -> dict[str, Condition]:
         elif about.process and problem is not None:
             host = _host_behind(problem, summary)
             condition = condition._replace(caused_by=frozenset({host}))
+        elif warning["code"] == NO_STANDBY:
+            condition = condition._replace(caused_by=_unavailable_standbys(application, summary))
         found.setdefault(alert_id(warning), condition)
     return found
+
+
+def _unavailable_standbys(application: str, summary: ClusterSummary) -> frozenset[str]:
+    """Return the standbys of an application that are down, and have an alert of their own."""
+    others = summary.standbys.get(application, {}).get("others", ())
+    alerts = set(map(alert_id, summary.warning_details))
+    down = (each["address"] for each in others if each["reason"] == "down")
+    return frozenset(host for host in down if host_alert_id(host) in alerts)
 
 
 def _about(

@@ -25,7 +25,12 @@ from supvisors.config.hooks import HookSettings
 from supvisors.daemon.late_exec import late_exec
 from supvisors.text.plain_text import printable
 from supvisors.web.hooks.notification import Notification, render
-from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
+from supvisors.web.hooks.rejection import (
+    DeliveryFailure,
+    describe_rejection,
+    safe_excerpt,
+    without_variables,
+)
 from supvisors.web.privileges import Privileges
 
 _POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")
@@ -50,8 +55,10 @@ async def deliver(
     signed = {"Signature": f"sha256={hmac.digest(secret, body, 'sha256').hex()}"} if secret else {}
     if hook.command:
         facts = {f"SUPVISORS_{name.upper()}": value for name, value in (variables | signed).items()}
-        reason = await _run(late_exec(hook.command), body, facts, hook.timeout_s)
-        return DeliveryFailure(reason) if reason else None
+        reason = await _run(
+            late_exec(hook.command), body, {**hook.environment, **facts}, hook.timeout_s
+        )
+        return DeliveryFailure(without_variables(hook, reason)) if reason else None
     headers = {
         f"Supvisors-{name}": value for name, value in {"Id": notification.id, **signed}.items()
     }

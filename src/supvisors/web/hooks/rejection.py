@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import time
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC
 from email.utils import parsedate_to_datetime
@@ -49,12 +50,22 @@ def safe_excerpt(hook: HookSettings, text: str) -> str:
 
     Many servers repeat the path or a header of the request in their error responses.
     """
-    for secret in sorted(_secrets(hook), key=len, reverse=True):
+    text = _without(_secrets(hook), text)
+    return printable(" ".join(text.split())[:REASON_LENGTH_MAX])
+
+
+def without_variables(hook: HookSettings, text: str) -> str:
+    """Return the error of a hook's command without the values of its environment file."""
+    return _without(hook.environment.values(), text)
+
+
+def _without(secrets: Iterable[str], text: str) -> str:
+    for secret in sorted(filter(None, secrets), key=len, reverse=True):
         pattern = re.escape(secret).replace("/", r"\\?/")  # JSON may escape a slash
         if len(secret) < TOKEN_LENGTH_MIN:
             pattern = rf"(?<!\w){pattern}(?!\w)"
         text = re.sub(pattern, "***", text)
-    return printable(" ".join(text.split())[:REASON_LENGTH_MAX])
+    return text
 
 
 def _secrets(hook: HookSettings) -> set[str]:
@@ -64,6 +75,7 @@ def _secrets(hook: HookSettings) -> set[str]:
     parts = re.split(r"[\s/&=;,]", " ".join([url.path, url.query, *values]))
     secrets = {
         *values,
+        *hook.environment.values(),
         *(value.rpartition(" ")[2] for value in values),  # the token of `Bearer TOKEN`
         *(part for part in parts if len(part) >= TOKEN_LENGTH_MIN),
         url.path.rstrip("/"),

@@ -1,8 +1,8 @@
 """Open a file one path component at a time, and report who could have chosen the result.
 
-supervisord often runs as root and keeps logs in directories of other users, who can replace any
-entry there at any time. Each component is therefore opened relative to the descriptor of its
-parent and examined through its own descriptor, so no check can be overtaken by a rename.
+supervisord often runs as root and reads logs and environment files in directories of other users,
+who can replace any entry there at any time. Each component is therefore opened relative to the
+descriptor of its parent and examined through its own, so no check can be overtaken by a rename.
 """
 
 from __future__ import annotations
