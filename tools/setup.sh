@@ -17,7 +17,7 @@
 #   setup.sh top   tmux, for the tests of `supvisors top`
 #   setup.sh notify  systemd-notify, for the tests of health checks
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
-#   setup.sh redis Debian's Redis server, to test readiness checks with a real database
+#   setup.sh redis Debian's Redis server and rsync, to test checks and recipes with a real database
 #   setup.sh postgresql  Debian's PostgreSQL server, to test self-fencing
 #   setup.sh failover  Pacemaker, keepalived and Nomad (needs micromamba), for `make bench-failover`
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go 1.27)
@@ -330,6 +330,8 @@ nats) unpack nats usr/sbin/nats-server nats-server || say "could not download De
 redis)
     unpack redis usr/bin/redis-server redis-server redis-tools libatomic1 libjemalloc2 liblzf1 ||
         say "could not download the Debian packages of Redis"
+    command -v rsync >/dev/null || unpack rsync usr/bin/rsync rsync libpopt0 ||
+        say "could not download the Debian package of rsync"
     ;;
 postgresql)
     ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || debian_without_services postgresql ||

@@ -47,7 +47,7 @@ SHOP = (
 CADDY = "{\nadmin off\nauto_https off\ndefault_bind 127.0.0.1\ndefault_sni ops.example.org\n}\n"
 NGINX = "daemon off; master_process off; pid nginx.pid; events {} http { access_log off; %s }"
 
-PAGERDUTY_KEY = "0123456789abcdef" * 2
+PAGERDUTY_KEY = "0123456789$bcd%f" * 2
 
 
 def blocks(page: str, language: str) -> list[str]:
@@ -93,9 +93,9 @@ def test_documented_hooks_deliver(fresh: Host, tmp_path: Path) -> None:
     mails = tmp_path / "mails"
     write(tmp_path, f"#!/bin/sh\ncat >> {mails}\n", "sendmail").chmod(0o755)
     fresh.supervisord.environment["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
-    fresh.supervisord.environment["PAGERDUTY_KEY"] = PAGERDUTY_KEY
+    write(tmp_path, f"PAGERDUTY_KEY={PAGERDUTY_KEY}\n", "pager.env")
     with receiving() as chat:
-        hooks = "".join(blocks("hooks.md", "ini"))
+        hooks = "".join(blocks("hooks.md", "ini")).replace("/etc/supervisor", str(tmp_path))
         hooks = re.sub(r"https://(chat.example.org|events.pagerduty.com)", chat.url, hooks)
         fresh.write(PROGRAMS + hooks)
         fresh.start()

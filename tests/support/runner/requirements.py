@@ -53,7 +53,14 @@ class Requirement:
 
 def find_program(name: str) -> str | None:
     """Return the path of a program in `build/peers` or on the PATH, or None."""
-    places = ("", "debian/usr/bin", "debian/usr/sbin", "openapi/bin", "redis/usr/bin")
+    places = (
+        "",
+        "debian/usr/bin",
+        "debian/usr/sbin",
+        "openapi/bin",
+        "redis/usr/bin",
+        "rsync/usr/bin",
+    )
     folders = [PEERS / each for each in (*places, "frontends/usr/sbin")]
     return shutil.which(name, path=os.pathsep.join([*map(str, folders), *os.get_exec_path()]))
 
@@ -171,6 +178,7 @@ REQUIREMENTS = {
     "nginx": Requirement(_programs("nginx"), _apt("nginx")),
     "haproxy": Requirement(_programs("haproxy"), _apt("haproxy")),
     "dnsmasq": Requirement(_programs("dnsmasq"), _apt("dnsmasq-base")),
+    "rsync": Requirement(_programs("rsync"), "run 'make setup'"),
     "redis": Requirement(_programs("redis-server", "redis-cli"), "run 'make setup'"),
     "postgresql": Requirement(lambda: bool(postgresql_directory()), _apt("postgresql")),
     "caddy": Requirement(_programs("caddy"), _apt("caddy")),

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import os
+import socket
+import subprocess
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,11 +18,13 @@ from supervisor.supervisord import Supervisor
 from supvisors.domain.runs import (
     EXAMINATION_TIMEOUT_S,
     Defect,
+    Doubt,
+    DoubtKind,
     GroupRule,
     Instruction,
     Instructions,
 )
-from supvisors.plugin.control.fitness import PERIOD_S, Fitness
+from supvisors.plugin.control.fitness import PERIOD_S, USUAL_DOUBT_PERIOD_S, Fitness
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -86,6 +91,81 @@ def _own_subscriptions() -> Iterator[None]:
 )
 def test_reports_what_would_fail_a_spawn(tmp_path: Path, options: str, expected: Defect) -> None:
     assert Host(tmp_path, options).begin() is expected
+
+
+@pytest.mark.parametrize(
+    ("options", "detail"),
+    [
+        ("command = /missing/web x", "its executable /missing/web was not found"),
+        ("command = sleep 'secret", "its command is empty, or has a quote that is not closed"),
+        ("command = TOKEN=secret web", "its executable was not found"),
+    ],
+)
+def test_names_the_file_but_no_argument(tmp_path: Path, options: str, detail: str) -> None:
+    host = Host(tmp_path, options)
+    host.begin()
+    assert host.tracker.programs.report("shop:web").defect_detail.startswith(detail)
+
+
+@pytest.mark.needs("root")
+def test_executable_that_the_user_cannot_reach_is_not_called_missing(tmp_path: Path) -> None:
+    (tmp_path / "private").mkdir(mode=0o700)
+    (tmp_path / "private/web").touch(0o755)
+    host = Host(tmp_path, "command = %(here)s/private/web\nuser = nobody")
+    assert host.begin() is Defect.EXECUTABLE
+    expected = f"the user nobody cannot execute its executable {tmp_path}/private/web"
+    assert host.tracker.programs.report("shop:web").defect_detail == expected
+
+
+@pytest.mark.parametrize(
+    ("arguments", "doubts"),
+    [
+        ("--chdir=%(here)s/2 /etc/hosts", [Doubt(DoubtKind.MISSING_PATH, "2")]),
+        ("--password /k3Xw/9qLm https://example.org/token", []),
+        ("supvisors-ip 198.51.100.7 missing0", [Doubt(DoubtKind.NO_INTERFACE, "missing0")]),
+        ("supvisors-ip 198.51.100.7", [Doubt(DoubtKind.NO_NETWORK, "198.51.100.7")]),
+        ("supvisors-ip 198.51.100.7 lo", []),
+    ],
+)
+def test_reports_doubts(tmp_path: Path, arguments: str, doubts: list[Doubt]) -> None:
+    host = Host(tmp_path, f"command = env {arguments}")
+    assert host.begin() is Defect.NONE
+    assert list(host.tracker.programs.report("shop:web").doubts) == doubts
+
+
+def test_reports_a_server_on_the_port_of_a_check(tmp_path: Path) -> None:
+    host = Host(tmp_path, "command = sleep 1")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = str(server.getsockname()[1])
+        web = Instruction("shop:web", readiness=f"tcp localhost:{port}", has_checks=True)
+        host.tracker.instruct(replace(host.tracker.conditions.instructions, programs=(web,)))
+        host.begin()
+        assert host.tracker.programs.report("shop:web").doubts == ((DoubtKind.PORT_TAKEN, port),)
+
+    host.poll(USUAL_DOUBT_PERIOD_S)
+    assert not host.tracker.programs.report("shop:web").doubts
+
+
+@pytest.mark.needs("mount")
+def test_reports_a_full_disk_unless_it_is_read_only(tmp_path: Path) -> None:
+    disk = tmp_path / "disk"
+    disk.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "none", disk], check=True)
+    try:
+        host = Host(tmp_path, "command = sleep 1\ndirectory = %(here)s/disk")
+        host.begin()
+        assert not host.tracker.programs.report("shop:web").doubts
+
+        (disk / "old").write_bytes(bytes(64 * 1024))
+        host.poll(PERIOD_S)
+        full = Doubt(DoubtKind.DISK_FULL, str(disk))
+        assert host.tracker.programs.report("shop:web").doubts == (full,)
+
+        subprocess.run(["mount", "-o", "remount,ro", disk], check=True)
+        host.poll(5)
+        assert not host.tracker.programs.report("shop:web").doubts
+    finally:
+        subprocess.run(["umount", disk], check=True)
 
 
 def test_examines_the_files_as_the_user_of_the_program(tmp_path: Path) -> None:

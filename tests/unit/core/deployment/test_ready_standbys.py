@@ -5,17 +5,20 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.explain.dry_run import try_loss
-from supvisors.domain.runs import Defect
+from supvisors.domain.runs import Defect, Doubt, DoubtKind
+from supvisors.supervision.runs.programs import ProgramFitness
 from tests.support.core.commands import command_for, preview
 from tests.support.core.shop import Shop
 
 IN_ORDER = "<starting_strategy>CONFIG</starting_strategy>"
 
 
-def examine(shop: Shop, host: str, defect: Defect, prepared: Defect = Defect.NONE) -> None:
+def examine(
+    shop: Shop, host: str, defect: Defect, prepared: Defect = Defect.NONE, *doubts: Doubt
+) -> None:
     """Let a host report the result of an examination of `shop:web`."""
     tap = shop.taps[host]
-    tap.runs.programs.set_fitness({"shop:web": defect}, {"shop:web": prepared})
+    tap.runs.programs.set_fitness({"shop:web": ProgramFitness(defect, prepared, "", doubts)})
     record = tap.changed_reports()
     assert record is not None
     shop.deliver(host, record)
@@ -150,3 +153,82 @@ def test_stopped_application_has_no_standbys() -> None:
     shop.ask_master("stop_application", "shop")
     shop.run_for(1)
     assert shop.core.view().standbys == ()
+
+
+@pytest.mark.parametrize(
+    ("doubt", "problem"),
+    [
+        (Doubt(DoubtKind.DISK_FULL, "/srv"), "the disk of /srv is full"),
+        (Doubt(DoubtKind.NO_INTERFACE, "eth0"), "there is no interface eth0"),
+        (Doubt(DoubtKind.NO_NETWORK, "192.0.2.5"), "no interface is in the subnet of 192.0.2.5"),
+    ],
+)
+def test_doubt_makes_a_host_the_last_choice_but_prevents_no_move(
+    doubt: Doubt, problem: str
+) -> None:
+    shop = Shop("web", IN_ORDER).started()
+    examine(shop, "gamma", Defect.NONE, Defect.NONE, doubt)
+    assert warnings(shop) == [("host_unfit", f"gamma cannot start shop:web, because {problem}")]
+
+    for host in ("beta", "delta"):
+        shop.ask_master("drain", host)
+        shop.run_for(3)
+    assert shop.path("web") == ["beta", "delta", "gamma"]
+
+
+@pytest.mark.parametrize(("was_free", "successor"), [(True, "delta"), (False, "gamma")])
+def test_taken_port_counts_only_if_it_was_free_where_the_program_works(
+    was_free: bool, successor: str
+) -> None:
+    shop = Shop("web", IN_ORDER).started()
+    if was_free:
+        shop.taps["beta"].runs.note_free_port("shop:web")
+        examine(shop, "beta", Defect.NONE)
+    examine(shop, "gamma", Defect.NONE, Defect.NONE, Doubt(DoubtKind.PORT_TAKEN, "8000"))
+    assert standbys(shop)["gamma"] == ("unfit" if was_free else "ready")
+
+    shop.lose("beta")
+    shop.run_for(3)
+    assert shop.path("web") == ["beta", successor]
+
+
+def test_missing_path_counts_only_if_an_update_has_added_it() -> None:
+    shop = Shop("web", IN_ORDER).started()
+    examine(shop, "gamma", Defect.NONE, Defect.NONE, Doubt(DoubtKind.MISSING_PATH, "/srv/2"))
+    examine(shop, "delta", Defect.NONE, Defect.NONE, Doubt(DoubtKind.MISSING_PATH, "/run/web.pid"))
+    assert not warnings(shop)
+
+    shop.core._orchestrator.standbys.note_release_paths([("shop", "/srv/2")])
+    shop.run_for(2)
+    assert standbys(shop) == {"gamma": "unfit", "delta": "ready"}
+    shop.lose("beta")
+    shop.run_for(3)
+    assert shop.path("web") == ["beta", "delta"]
+
+
+def test_standby_on_which_the_application_has_just_failed_raises_a_warning() -> None:
+    shop = Shop("web", IN_ORDER).started()
+    shop.breaks("web", "gamma")
+    shop.ask_master("drain", "beta")
+    shop.run_for(10)
+    assert shop.path("web") == ["beta", "gamma", "delta"]
+    assert ("host_unfit", "gamma has just failed to run shop") in warnings(shop)
+
+    shop.run_for(610)
+    assert "host_unfit" not in dict(warnings(shop))
+
+
+def test_loss_of_the_last_standby_raises_a_warning() -> None:
+    shop = Shop("web").started()
+    shop.ask_master("drain", "gamma")
+    assert "no_standby" not in dict(warnings(shop))
+
+    shop.lose("delta")
+    title = "shop has no standby left, because delta is down and gamma is drained"
+    assert ("no_standby", title) in warnings(shop)
+
+
+def test_application_that_never_had_a_standby_raises_no_warning() -> None:
+    shop = Shop("web", "<addresses>beta</addresses>").started()
+    shop.lose("delta")
+    assert "no_standby" not in dict(warnings(shop))
