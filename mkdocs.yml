@@ -81,6 +81,7 @@ nav:
       - Run applications:
           - Put an application under failover: docs/failover.md
           - Add health checks: docs/health-checks.md
+          - Provide secrets, logs and data: docs/secrets-and-data.md
           - Run scheduled jobs: docs/scheduled-jobs.md
           - Give a service one address: docs/service-address.md
           - Prevent a second copy: docs/self-fencing.md
