@@ -6,6 +6,7 @@ import argparse
 import gc
 import os
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,7 +14,7 @@ import pytest
 
 from tests.support.forked import run_forked, run_pytest, start_fork_server
 from tests.support.runner import results
-from tests.support.runner.recorded import divide, recorded_durations_s
+from tests.support.runner.recorded import count_within, divide, recorded_durations_s
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS, is_available, is_ci
 from tests.support.runner.scale import LIVE_SCALE
 from tests.support.runner.suites import SUITES, has_only_extra_tests, suite_of
@@ -52,6 +53,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=(1, 1),
         metavar="K/N",
         help="divide the selected files into N parts of similar duration, and run only part K",
+    )
+    options.addoption(
+        "--seconds-per-file",
+        type=float,
+        metavar="S",
+        help="of each file that is recorded as slower, run only the first tests",
     )
     options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
     options.addoption(
@@ -153,9 +160,27 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     files = divide((item.path for item in selected), recorded_durations_s(), count)[number - 1]
     selected = [item for item in selected if item.path in files]
 
+    if limit_s := config.option.seconds_per_file:
+        selected = _first_of_each_file(selected, limit_s)
+
     kept = set(selected)
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = selected
+
+
+def _first_of_each_file(items: list[pytest.Item], limit_s: float) -> list[pytest.Item]:
+    """Shorten the slow files. A test may depend on earlier ones, but on no later one."""
+    by_file: defaultdict[Path, list[pytest.Item]] = defaultdict(list)
+    for item in items:
+        if not item.get_closest_marker("long"):
+            by_file[item.path].append(item)
+
+    omitted = {
+        item
+        for file, own in by_file.items()
+        for item in own[count_within(file, len(own), limit_s) :]
+    }
+    return [item for item in items if item not in omitted]
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

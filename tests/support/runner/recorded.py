@@ -1,8 +1,9 @@
-"""Orders test files and divides them among CI jobs, by the time that they took in one run."""
+"""Orders, shortens and divides the test files by the time that they took in one run."""
 
 from __future__ import annotations
 
 import functools
+import math
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
@@ -12,6 +13,8 @@ from tests.support.tree import ROOT
 DURATIONS = Path(__file__).with_name("durations.txt")
 #: The time that is assumed for a file that is not listed, because it is new or takes less.
 DEFAULT_S = 1.0
+#: No other test executes the pages of the manual.
+NEVER_SHORTENED = ROOT / "tests/integration/docs"
 
 
 @functools.cache
@@ -34,3 +37,11 @@ def divide(files: Iterable[Path], durations_s: Mapping[Path, float], count: int)
         shards[shortest].add(file)
         totals_s[shortest] += durations_s.get(file, DEFAULT_S)
     return shards
+
+
+def count_within(file: Path, test_count: int, limit_s: float) -> int:
+    """Return how many of a file's tests take about `limit_s`. That is at least two, or all."""
+    duration_s = recorded_durations_s().get(file, DEFAULT_S)
+    if duration_s <= limit_s or file.is_relative_to(NEVER_SHORTENED):
+        return test_count
+    return min(test_count, max(2, math.ceil(test_count * limit_s / duration_s)))

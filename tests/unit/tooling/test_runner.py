@@ -233,6 +233,16 @@ def test_each_test_is_in_one_shard() -> None:
     assert sorted(first + second) == sorted(collect(folder))
 
 
+@pytest.mark.slow
+def test_limit_per_file_leaves_out_the_last_tests_of_slow_files_only() -> None:
+    slow = "tests/integration/failover/test_releases.py"
+    others = ("tests/integration/docs/test_shop_guides.py", "tests/unit/text")
+    whole = collect(slow, *others)
+    of_slow = [test for test in whole if test.startswith(slow)]
+    omitted = set(whole).difference(collect(slow, *others, "--seconds-per-file=25"))
+    assert omitted == set(of_slow[2:])
+
+
 def test_workflow_runs_every_shard() -> None:
     jobs = yaml.safe_load((ROOT / ".github/workflows/tests.yml").read_text())["jobs"]
     for name in "test-extra", "supervisor-4-2":
