@@ -193,6 +193,13 @@ test.each([
   expect(levels.slice(1)).toEqual([...Array(11).fill(level), ""]);
 });
 
+test("the time of log_timestamps hides neither a traceback nor a level", () => {
+  const written = ["Traceback (most recent call last):", "  line", "KeyError", '{"level":40}', "x"];
+  const text = written.map((line) => `2027-01-09T02:30:00.123Z ${line}\n`).join("");
+  const levels = logs(text).buffer.lines.map((line) => line.level);
+  expect(levels).toEqual(["error", "error", "error", "warning", ""]);
+});
+
 test("a carriage return replaces the line, wherever a chunk ends", () => {
   const text = "\x1b[31m10 %\r50 %\r\x1b[Kdone\r\r\nnext\n";
   for (let cut = 0; cut < text.length; cut++) {

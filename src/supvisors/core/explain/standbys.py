@@ -372,7 +372,7 @@ def _failed_warning(application: str, failed: Mapping[str, str]) -> Notice:
         "host_unfit",
         f"{_list_hosts(sorted(failed))} {have} just failed to run {failed[first]}",
         f"see 'supvisors tail {application} --host {first}' for the cause. The warning ends after "
-        "ten minutes without a failure, or at a start or a move",
+        "ten minutes without a failure",
         subject=f"application:{application}",
     )
 

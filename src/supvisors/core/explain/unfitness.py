@@ -36,7 +36,7 @@ _DEFECTS: Final = {
     ),
     Defect.ENVIRONMENT: Unfitness(
         "its environment file is missing or invalid",
-        "copy or correct that file, which 'supvisors check' tests",
+        "run 'supvisors check' on that host, and correct the file or its path",
     ),
     Defect.TIMEOUT: Unfitness(
         "its files or its user could not be examined in time",

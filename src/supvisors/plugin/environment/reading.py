@@ -171,7 +171,7 @@ def _parse(data: bytes) -> dict[str, str]:
             raise _LineError(line, "has an invalid name", "use only letters, digits and _")
         if len(f"{name}={value}".encode()) > VARIABLE_BYTES_MAX:
             raise _LineError(line, "has a value of more than 128 KiB", "pass it as a file")
-        values[name] = value
+        values[name] = os.fsdecode(value.encode())  # the same bytes in any locale
     return values
 
 

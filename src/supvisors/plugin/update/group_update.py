@@ -129,6 +129,7 @@ class GroupUpdate:
         except RPCError:
             self.comparison.compare()  # the operator may overlook that this host would not boot
             raise
+        self.reverted_files.poll()
         return preview(reading, self._runs, key)
 
     def failure_output(self) -> str:

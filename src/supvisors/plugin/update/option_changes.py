@@ -15,7 +15,7 @@ from supervisor.options import ProcessConfig
 from supvisors.domain.sections import check_arguments
 from supvisors.plugin.config.config_hook import section_of, written_options_of
 from supvisors.plugin.config.host_options import FILES_VARIABLE, TIMESTAMPS_VARIABLE
-from supvisors.plugin.environment.program_environment import changed_files, full_environment
+from supvisors.plugin.environment.program_environment import changed_files, environment_of
 from supvisors.plugin.update.group_change import GroupChange
 from supvisors.text.command_paths import argument_value, command_words
 
@@ -74,7 +74,7 @@ def _changes_of(old: ProcessConfig, new: ProcessConfig) -> dict[str, str]:
         phrases["environment"] = ", ".join(names)
 
     if changed_files(old, new):
-        names = _differing_names(full_environment(old), full_environment(new))
+        names = _differing_names(_file_values(old), _file_values(new))
         phrases.setdefault("environment_file", ", ".join(names) or _HIDDEN)
     return phrases
 
@@ -82,6 +82,12 @@ def _changes_of(old: ProcessConfig, new: ProcessConfig) -> dict[str, str]:
 def _changed_variables(old: ProcessConfig, new: ProcessConfig) -> list[str]:
     """Return the names of the variables that differ, including those of `[supervisord]`."""
     return _differing_names(old.environment or {}, new.environment or {})
+
+
+def _file_values(config: ProcessConfig) -> dict[str, str]:
+    environment = environment_of(config)
+    contents = environment.in_use.values() if environment else ()
+    return {name: value for each in contents for name, value in each.values.items()}
 
 
 def _differing_names(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
