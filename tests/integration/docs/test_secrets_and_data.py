@@ -127,7 +127,7 @@ def test_password_is_rotated_and_the_queue_follows_a_drain(tmp_path: Path) -> No
         assert pid_of(hosts, "station:web", "alpha") == pid
 
         # After a mistake, even a standby starts with the previous values.
-        station.write_secrets("last-password", "lats-password", *hosts.names)
+        station.write_secrets('last-password"', "lats-password", *hosts.names)
         station.cli("cluster update --yes --healthy-time 10", status=1)
         reverted = (f"environment_reverted host:{name}" for name in hosts.names)
         station.wait_warnings("update_failed", *reverted)

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.harness import LiveHost, wait_for
+from tests.support.live.harness import LiveHost, free_port, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -44,6 +44,13 @@ readiness = log=ready
 command = sh -c 'echo line; exec sleep 1000'
 log_timestamps = true
 readiness = log=Z within=2
+"""
+HOOK = """
+[supvisors_hook:pager]
+environment_file = %(here)s/pager.env
+command = sh -c 'echo "$(cat) $KEY" > %(here)s/sent; echo rejected $KEY >&2; exit 1'
+template = %(ENV_KEY)s
+state = FATAL
 """
 
 
@@ -87,3 +94,24 @@ def test_log_gets_its_directory_and_timestamps_that_checks_do_not_see(host: Live
     lines = re.findall(r"^(\S+Z) (\w+)$", run("tail", "web", "-c", host.conf).stdout, re.MULTILINE)
     assert {text for _, text in lines} == {"one", "two", "ready"}
     assert [time for time, _ in lines] == sorted(time for time, _ in lines)
+
+
+def test_hook_gets_a_new_key_with_an_update_and_no_error_shows_it(host: LiveHost) -> None:
+    def cli(line: str) -> str:
+        done = run(*line.split(), "-c", host.conf)
+        return " ".join((done.stdout + done.stderr).split())
+
+    options = f"address_list = alpha\nevent_port = {host.event_port}\nhttp_port = {free_port()}"
+    host.write(HOOK, options)
+    host.start()
+    wait_for(lambda: "hook pager is disabled" in cli("status"), lambda: cli("status"))
+    assert "pager.env does not exist" in cli("check")
+
+    for key in ("first-key", "second-key"):
+        (host.directory / "pager.env").write_text(f"KEY={key}")
+        updated = cli("cluster update --yes --healthy-time 0")
+        assert "succeeded" in updated
+        assert "KEY" in updated
+        wait_for(lambda: "rejected ***" in cli("hooks test pager"), lambda: cli("hooks test pager"))
+        assert (host.directory / "sent").read_text() == f"{key} {key}\n"
+        assert key not in updated + cli("status") + cli("check")

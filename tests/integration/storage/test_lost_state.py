@@ -14,6 +14,9 @@ import pytest
 from supvisors.cli.commands import roster
 from supvisors.cli.commands.init import init
 from supvisors.client.errors import CommandError
+from supvisors.core.protocol.records import VoterRecord
+from supvisors.storage.table_file import TableFile
+from supvisors.storage.table_format import TableFormatError
 from tests.support.cli.harness import RPC
 from tests.support.live.cluster import EVERY_S, HOST, QUICK, LiveCluster, cluster
 from tests.support.live.harness import BASE, LiveHost, wait_for
@@ -135,6 +138,19 @@ def lose(
                 path.unlink() if content is None else path.write_bytes(content)
 
 
+def wait_all_vote(hosts: LiveCluster) -> None:
+    """Wait until a new copy of the table counts. Before that, a second loss needs an operator."""
+
+    def all_vote() -> bool:
+        with suppress(OSError, TableFormatError):  # an agent is writing its file
+            saved = {name: TableFile(str(state_dir(hosts, name))).load() for name in hosts.names}
+            voters = VoterRecord.of({name: each.disk for name, each in saved.items()})
+            return all(voters in each.table.records for each in saved.values())
+        return False
+
+    wait_for(all_vote, hosts.logs, every_s=EVERY_S)
+
+
 def wait_for_hint(hosts: LiveCluster, name: str) -> None:
     """Wait until a host reports its lost roster, after the time for an election has passed."""
 
@@ -157,6 +173,7 @@ def test_first_and_joined_hosts_rejoin_after_losing_state_files(tmp_path: Path) 
             ("alpha", ["table.bin"], b"damaged"),
             ("beta", ALL_BUT_KEYS, None),
         ):
+            wait_all_vote(hosts)
             lose(hosts, name, patterns, content)
             wait_together(hosts, *hosts.names)
         assert spawns(hosts) == ["gamma"]
