@@ -52,7 +52,7 @@ check: lint  ## run lint and the fast tests, which start no supervisord (90 seco
 test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
 	@$(TEST) --suite main $(ARGS)
 
-test-all: setup  ## run both suites of tests (15 to 40 minutes), or some: ARGS="tests/integration -k reload"
+test-all: setup  ## run both suites of tests (30 to 60 minutes), or some: ARGS="tests/integration -k reload"
 	@$(TEST) $(ARGS)
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
