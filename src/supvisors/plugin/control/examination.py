@@ -40,8 +40,8 @@ from supvisors.text.plain_text import printable
 
 #: A disk counts as full with less than this left, unless that is still a hundredth of it.
 FREE_BYTES_MIN: Final = 1024 * 1024
-#: The room for the findings about one program. Only the part that they fill takes up memory.
-_RESULT_BYTES_MAX: Final = 128 * 1024
+#: The average room for the findings about a program. Only the part that they fill takes up memory.
+_RESULT_BYTES: Final = 16 * 1024
 
 
 class Subject(NamedTuple):
@@ -69,7 +69,7 @@ class Examination:
 
     def __init__(self, subjects: Mapping[str, Subject]) -> None:
         self.subjects = subjects
-        self._shared = mmap.mmap(-1, (len(subjects) + 1) * _RESULT_BYTES_MAX)
+        self._shared = mmap.mmap(-1, (len(subjects) + DOUBTS_MAX) * _RESULT_BYTES)
 
     def run_as_child(self) -> None:
         """Write an empty line, and then one line for each program."""

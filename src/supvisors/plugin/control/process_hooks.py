@@ -190,8 +190,8 @@ class ProcessHooks:
                 if floating_ip_of(process.config):  # it looks there for the hosts and a pause
                     options = process.config.options.supvisors.effective
                     os.environ["SUPVISORS_STATE_DIR"] = options["state_dir"].strip()
-                if self._instruction_of(self.namespec).is_init_job:
-                    command = self.command or RunCommand("", 0)
+                command = self.command or RunCommand("", 0)
+                if command.previous_host or self._instruction_of(self.namespec).is_init_job:
                     os.environ["SUPVISORS_PREVIOUS_HOST"] = command.previous_host
                     os.environ["SUPVISORS_MOVE_REASON"] = command.move_reason
             try:
