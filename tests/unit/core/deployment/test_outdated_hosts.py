@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.agent.dump import Dump, write_dump
 from supvisors.core.explain.health import assess_health
-from supvisors.core.protocol.records import ReleaseMark
+from supvisors.core.protocol.records import ReleaseMark, Rotation
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.process_info import ProcessInfo
@@ -442,3 +442,41 @@ def test_outdated_host_takes_over_without_a_required_program_of_the_new_release(
     shop.run_for(3)
 
     assert shop.where("shop:web") == ("gamma",)
+
+
+class WithEnvironment(Releases):
+    """Each host has an environment file, whose version follows the release after a dot."""
+
+    def _digest(self, host: str, release: str) -> str:
+        options, _, files = release.partition(".")
+        return f"{options}.{files or 'first'}-{host}"
+
+    def rotate(self, stale: tuple[str, ...], reached: Collection[str]) -> None:
+        self.core._orchestrator.standbys.record_rotations(1, [Rotation("shop", stale)], reached)
+        self.run_for(2)
+
+
+def test_host_that_has_missed_an_environment_file_is_outdated_until_it_loads_another() -> None:
+    shop = WithEnvironment()
+    shop.load("beta", "v1.second")
+    shop.rotate(("gamma",), reached=("beta", "gamma"))
+    assert shop.outdated() == ("delta", "gamma")
+
+    shop.load("delta", "v1.second")
+    shop.load("gamma", "v2")
+    shop.succeed({host: [("shop", "v1", "v2")] for host in HOSTS})
+    assert shop.outdated() == ("gamma",)
+
+    # The next update returns beta to the values that gamma still has.
+    shop.rotate((), reached=HOSTS)
+    assert shop.outdated() == ()
+
+
+def test_environment_files_do_not_hide_that_a_host_has_the_old_options() -> None:
+    shop = WithEnvironment()
+    shop.load("beta", "v2")
+    shop.load("delta", "v2")
+    shop.succeed({"beta": [("shop", "v1", "v2")]}, examined=("gamma", "delta"))
+    shop.load("gamma", "v1.second")
+    shop.run_for(2)
+    assert shop.outdated() == ("gamma",)

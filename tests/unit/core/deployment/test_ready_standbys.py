@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.agent.handlers.queries import cluster_summary
 from supvisors.core.explain.dry_run import try_loss
 from supvisors.domain.runs import Defect, Doubt, DoubtKind
 from supvisors.supervision.runs.programs import ProgramFitness
+from supvisors.web.hooks.conditions import warning_conditions
 from tests.support.core.commands import command_for, preview
 from tests.support.core.shop import Shop
 
@@ -226,6 +228,11 @@ def test_loss_of_the_last_standby_raises_a_warning() -> None:
     shop.lose("delta")
     title = "shop has no standby left, because delta is down and gamma is drained"
     assert ("no_standby", title) in warnings(shop)
+
+    # The incident about delta covers it.
+    alerts = warning_conditions(cluster_summary(shop.core.view(), shop.core.rules, ""))
+    (alert,) = (each for each in alerts.values() if each.code == "no_standby")
+    assert alert.caused_by == {"delta"}
 
 
 def test_application_that_never_had_a_standby_raises_no_warning() -> None:
