@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 PERIOD_S: Final = 180
 #: The pause after one of the `USUAL_DOUBTS`, which many a healthy standby has for ever.
 USUAL_DOUBT_PERIOD_S: Final = 30
+#: That pause is longer on a host with more programs than this, so that it costs no more CPU time.
+USUAL_PROGRAMS_MAX: Final = 60
 #: The result of a requested examination is kept for this long, for the caller that polls for it.
 FRESH_S: Final = 1
 
@@ -177,7 +179,8 @@ class Fitness:
         self._ended_s = self._now_s()
 
         idle = {name: each for name, each in findings.items() if not self._is_running(name)}
-        self._pause_s = min(map(_pause_after_s, idle.values()), default=PERIOD_S)
+        pause_s = min(map(_pause_after_s, idle.values()), default=PERIOD_S)
+        self._pause_s = min(PERIOD_S, pause_s * max(1, len(findings) / USUAL_PROGRAMS_MAX))
 
         fitness = {}
         for namespec in findings:
