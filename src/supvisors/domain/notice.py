@@ -15,7 +15,7 @@ RULE_OPTIONS_INVALID: Final = "rule_options_invalid"
 APPLICATION_PAUSED: Final = "application_paused"
 #: The code of the warning about a host that has suspended programs for lack of a permit.
 PROGRAMS_SUSPENDED: Final = "programs_suspended"
-#: The code of the warning about an application whose standbys are all down or drained.
+#: The code of the warning about an application that has lost its last standby.
 NO_STANDBY: Final = "no_standby"
 #: In the ID of a warning that a host shares with all others, this precedes the name of that host.
 REPORTED_BY: Final = "@"

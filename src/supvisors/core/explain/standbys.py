@@ -120,12 +120,16 @@ class StandbyViews:
         """
         yield from map(Finding, self._outdated_warnings(is_absent))
         yield from map(Finding, self._address_warnings())
+        cluster = self._slots.cluster(may_act=False)
         for name, survey in self._surveys().items():
             if survey.defects:
                 yield Finding(_unfit_warning(name, survey.defects))
             elif survey.failed and survey.active:  # otherwise the outage has its own warning
                 yield Finding(_failed_warning(name, survey.failed))
-            if has_master and (lost := _lost_standbys(survey)):
+
+            # Planned maintenance raises no alert, and its command has listed the standbys.
+            lost = _lost_standbys(survey) if has_master else []
+            if any(not is_absent(e.address) and not cluster.host(e.address).drain for e in lost):
                 yield Finding(_no_standby_warning(name, lost))
 
     def _outdated_warnings(self, is_absent: Callable[[str], bool]) -> Iterator[Notice]:

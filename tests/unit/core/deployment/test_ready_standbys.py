@@ -235,6 +235,12 @@ def test_loss_of_the_last_standby_raises_a_warning() -> None:
     assert alert.caused_by == {"delta"}
 
 
+def test_drain_of_the_last_standby_raises_no_warning() -> None:
+    shop = Shop("web", "<addresses>beta, gamma</addresses>").started()
+    shop.ask_master("drain", "gamma")
+    assert "no_standby" not in dict(warnings(shop))
+
+
 def test_application_that_never_had_a_standby_raises_no_warning() -> None:
     shop = Shop("web", "<addresses>beta</addresses>").started()
     shop.lose("delta")
