@@ -37,7 +37,9 @@ DEBIAN_PAGES = (
     "one-host.md",
     "scheduled-jobs.md",
 )
-PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
+#: test_secrets_and_data.py runs the files of the last page on three hosts.
+OTHER_PAGES = (*HTTP_PAGES, *DEBIAN_PAGES, "secrets-and-data.md")
+PAGES = [page for page in ALL_PAGES if page.name not in OTHER_PAGES]
 #: The commands that a shell block may begin with. CI runs the `make` targets separately.
 COMMANDS = ("supvisors", "supervisorctl")
 LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml"}

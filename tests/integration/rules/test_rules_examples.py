@@ -20,7 +20,7 @@ from lxml import etree
 from supvisors.cli.demo import shop
 from supvisors.cli.setup import supervisor_conf
 from supvisors.domain.rules import CheckKind
-from supvisors.domain.sections import GROUP_OPTIONS, PROGRAM_OPTIONS, RULE_OPTIONS
+from supvisors.domain.sections import GROUP_OPTIONS, HOST_OPTIONS, PROGRAM_OPTIONS, RULE_OPTIONS
 from supvisors.rules import ClusterRules, parse_rules
 from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.document import Element
@@ -258,6 +258,7 @@ OPTIONS = re.findall(
     "".join((ROOT / f"docs/{name}-options.md").read_text() for name in ("program", "classic")),
     re.M | re.S,
 )
+RULES = [each for each in OPTIONS if each[0] not in HOST_OPTIONS]
 
 
 def _rules_with(option: str, section: str, failover: str = "spread") -> tuple[Any, Any, Any]:
@@ -275,14 +276,14 @@ def _rules_with(option: str, section: str, failover: str = "spread") -> tuple[An
 def test_reference_lists_every_option_with_its_sections() -> None:
     # These are synonyms, and the option that names a model in an XML file.
     without_heading = {"distributed", "identifiers", "loading", "reference"}
-    assert {name for name, *_ in OPTIONS} == RULE_OPTIONS - without_heading
-    for name, sections, _, _ in OPTIONS:
+    assert {name for name, *_ in OPTIONS} == HOST_OPTIONS | RULE_OPTIONS - without_heading
+    for name, sections, _, _ in RULES:
         assert ("group" in sections) == (name in GROUP_OPTIONS), name
         assert ("program" in sections) == (name in PROGRAM_OPTIONS), name
 
 
 @pytest.mark.parametrize(
-    ("name", "sections", "default", "example"), OPTIONS, ids=[name for name, *_ in OPTIONS]
+    ("name", "sections", "default", "example"), RULES, ids=[name for name, *_ in RULES]
 )
 def test_documented_example_changes_the_rules_and_the_default_does_not(
     name: str, sections: str, default: str, example: str
@@ -297,6 +298,9 @@ def test_documented_example_changes_the_rules_and_the_default_does_not(
         assert {f"`{rule.start_sequence}`" for rule in plain[:2]} == {default}
     elif name == "self_fence":
         assert plain[1].suspends
+    elif name == "running_failure_strategy":
+        # Writing this default has an effect too: it overrides `autorestart = false`.
+        assert default.startswith(f"`{plain[1].running_failure_strategy}`")
     elif value := re.match(r"`(.+?)`", default):
         assert _rules_with(f"{name} = {value[1]}", section, failover) == plain
 
