@@ -33,6 +33,12 @@ PROGRAMS = """
     command = sleep {seconds}
     startsecs = 0
 
+    [program:logged]
+    command = sleep 1000
+    startsecs = 0
+    failover = spread
+    log_timestamps = true
+
     [eventlistener:listener]
     command = sleep 1000
     startsecs = 0
@@ -71,6 +77,7 @@ def use_the_plugin(host: LiveHost) -> None:
     host.write(PROGRAMS.format(seconds=1000), options, base)
     host.start()
     host.wait_state("shop:web", "RUNNING")
+    host.wait_state("logged", "RUNNING")
     host.wait_executed()
 
     host.ctl("stop", "all")

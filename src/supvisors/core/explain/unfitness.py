@@ -19,7 +19,7 @@ class Unfitness(NamedTuple):
 _DEFECTS: Final = {
     Defect.EXECUTABLE: Unfitness(
         "its executable is missing or cannot be executed",
-        "correct its option 'command', or install that file where the user can execute it",
+        "install the file where that user can execute it, or correct the option 'command'",
     ),
     Defect.DIRECTORY: Unfitness(
         "its directory is missing or cannot be entered",

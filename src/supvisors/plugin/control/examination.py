@@ -43,6 +43,9 @@ FREE_BYTES_MIN: Final = 1024 * 1024
 #: The average room for the findings about a program. Only the part that they fill takes up memory.
 _RESULT_BYTES: Final = 16 * 1024
 
+# Only the child calls the cached functions, so no result outlasts its examination.
+_user_name = functools.cache(user_name)
+
 
 class Subject(NamedTuple):
     """A definition to examine, and the port of its check if that should be free."""
@@ -117,7 +120,7 @@ def _shown(text: str) -> str:
 
 def _defect(config: ProcessConfig, read_file: Callable[[str], Content]) -> tuple[Defect, str]:
     """Take the steps of Supervisor's spawn, and return the first that would fail, with a text."""
-    user = user_name(os.geteuid() if config.uid is None else config.uid)
+    user = _user_name(os.geteuid() if config.uid is None else config.uid)
     try:
         executable, problem = _executable(config)
         with _as_user(config.uid):
@@ -141,7 +144,7 @@ def _file_defect(config: ProcessConfig, read_file: Callable[[str], Content]) -> 
     """Do the same for the files that supervisord opens as its own user."""
     for path in log_files(config):
         if (directory := _unusable_log_directory(path, config)) is not None:
-            own_user = user_name(os.geteuid())
+            own_user = _user_name(os.geteuid())
             return Defect.LOG, _unusable("its log directory", directory, own_user, "write to")
 
     environment = environment_of(config)
@@ -160,10 +163,10 @@ def _executable(config: ProcessConfig) -> tuple[str, str]:
     except ProcessException as error:
         name = f"its executable {shown_executable(config.command)}".rstrip()
         if isinstance(error, NotFound):
-            return "", f"{name} was not found by the user {user_name(os.geteuid())}"
+            return "", f"{name} was not found by the user {_user_name(os.geteuid())}"
         if isinstance(error, NotExecutable):
             return "", f"{name} is a directory, or lacks the permission to be executed"
-        return "", f"the user {user_name(os.geteuid())} cannot execute {name}"
+        return "", f"the user {_user_name(os.geteuid())} cannot execute {name}"
 
 
 def _unusable(what: str, path: str, user: str, verb: str) -> str:
@@ -240,6 +243,7 @@ def _doubts(subject: Subject) -> Iterator[Doubt]:
         yield Doubt(DoubtKind.PORT_TAKEN, str(endpoint.port))
 
 
+@functools.cache
 def _is_full(directory: str) -> bool:
     try:
         disk = os.statvfs(directory)

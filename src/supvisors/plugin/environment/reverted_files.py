@@ -29,6 +29,7 @@ class RevertedFiles:
     def __init__(self, supervisord: Supervisor) -> None:
         self.warnings: list[Notice] = []
         self._supervisord = supervisord
+        self._has_rejected = False
 
     def reject(self, groups: Iterable[ProcessGroupConfig]) -> None:
         """Make the definitions to which a reversal returns ignore the changes in their files."""
@@ -38,9 +39,13 @@ class RevertedFiles:
                 content = read(environment.files[header])
                 if not previous.problem and not content.is_same(previous):
                     environment.rejected[header] = content
+                    self._has_rejected = True
 
     def poll(self) -> None:
         """Find out which of the files have changed again, and update the warnings."""
+        if not self._has_rejected:
+            return  # visiting hundreds of programs in each tick would show in the idle CPU time
+
         read = functools.cache(EnvironmentFile.read)
         paths: set[str] = set()
         for environment in _environments(

@@ -27,7 +27,7 @@ PERIOD_S: Final = 2
 CPU_SHARE_MAX: Final = 0.01
 #: The same while the files are valid, and nobody asks for the groups.
 IDLE_PERIOD_S: Final = 180
-IDLE_CPU_SHARE_MAX: Final = 0.0005
+IDLE_CPU_SHARE_MAX: Final = 0.0003
 #: A child that hangs is replaced after this time, because the file system may be mounted again.
 TIMEOUT_S: Final = 60
 #: Only the part that a result fills takes up memory.
