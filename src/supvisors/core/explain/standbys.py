@@ -124,7 +124,7 @@ class StandbyViews:
         for name, survey in self._surveys().items():
             if survey.defects:
                 yield Finding(_unfit_warning(name, survey.defects))
-            elif survey.failed and survey.active:  # otherwise the outage has its own warning
+            elif survey.failed and _has_recovered(survey.slots):
                 yield Finding(_failed_warning(name, survey.failed))
 
             # Planned maintenance raises no alert, and its command has listed the standbys.
@@ -199,6 +199,17 @@ def _survey(cluster: Cluster, application: Application, all_slots: Sequence[Slot
     unfit = (each.address for each in others if each.reason is Unready.UNFIT)
     failed = {host: failed[host] for host in unfit if host in failed}
     return _Survey(slots, active, active | idle.keys(), ready, others, defects, failed)
+
+
+def _has_recovered(slots: Sequence[Slot]) -> bool:
+    """Return whether the services that matter work. Until then, their failure has the warning."""
+    slots = [each for each in slots if not each.rule.wait_exit]
+    moved = (e for e in slots if e.rule.required or (e.assignment and e.assignment.failed_hosts))
+    for slot in list(moved) or slots:
+        run = slot.active_run
+        if run is None or not slot.is_ready(run) or run.is_retry or run.is_failing:
+            return False
+    return True
 
 
 def _lost_standbys(survey: _Survey) -> list[UnreadyHost]:
