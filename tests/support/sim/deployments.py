@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Final
+from unittest import mock
 
 from supvisors.core import ClusterView, Policy
 from supvisors.core.deployment.machine import DeploymentRecords
@@ -173,7 +174,10 @@ class Deployer:
             excluded = " ".join(name for name in without if name != agent.host.address)
             at_a_time = self._rng.choice([1, 2])
             options = at_a_time, TIMEOUT_S, HEALTHY_TIME_S, True, ""
-            errors = self._operators.call(agent, "begin_deployment", "", excluded, *options)
+
+            # The random key for the digests of environment files would make two runs differ.
+            with mock.patch("secrets.token_hex", return_value="key"):
+                errors = self._operators.call(agent, "begin_deployment", "", excluded, *options)
         self._later(RETRY_S, lambda: self._update(release, [*without, *errors], attempts - 1))
 
     def cancel(self, host: str = "") -> None:
