@@ -34,9 +34,6 @@ ENVIRONMENT_FILE: Final = "environment_file"
 LOG_TIMESTAMPS: Final = "log_timestamps"
 #: The options of groups and programs that are no rules, because only the plugin acts on them.
 HOST_OPTIONS: Final = frozenset({ENVIRONMENT_FILE, LOG_TIMESTAMPS})
-#: Supervisor's spellings of a boolean.
-TRUE_WORDS: Final = ("true", "yes", "on", "1")
-FALSE_WORDS: Final = ("false", "no", "off", "0")
 #: The names that users know from other tools.
 _OTHER_NAMES: Final = {
     "floating_ip": "floating_address",
@@ -119,7 +116,7 @@ NO_LOADED_CHECKS: Final = LoadedChecks()
 
 
 class UnreadOption(NamedTuple):
-    """An option that has no effect, although it has or resembles the name of one of ours.
+    """An option that has no effect, although it has or resembles the name of a Supvisors option.
 
     Attributes:
         value: it may be a secret, so no message shows it.
@@ -143,7 +140,7 @@ StartModes = Mapping[str, Mapping[str, StartMode]]
 
 @functools.lru_cache(maxsize=256)
 def similar_option(name: str) -> str:
-    """Return the option of ours of which an unknown option may be a misspelling, or ''."""
+    """Return the Supvisors option of which an unknown option may be a misspelling, or ''."""
     known = RULE_OPTIONS | HOST_OPTIONS
     if name in known:
         return ""

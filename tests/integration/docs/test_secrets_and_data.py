@@ -126,7 +126,7 @@ def test_password_is_rotated_and_the_queue_follows_a_drain(tmp_path: Path) -> No
         station.wait_warnings()
         assert pid_of(hosts, "station:web", "alpha") == pid
 
-        # After a mistake, even a standby starts with the previous values.
+        # After a mistyped password, even a standby starts with the previous values.
         station.write_secrets('last-password"', "lats-password", *hosts.names)
         station.cli("cluster update --yes --healthy-time 10", status=1)
         reverted = (f"environment_reverted host:{name}" for name in hosts.names)
@@ -155,7 +155,7 @@ def test_host_that_would_not_boot_or_lacks_the_release_is_reported(tmp_path: Pat
 
         beta = Path(hosts.by_name["beta"].conf)
         valid = beta.read_text()
-        beta.write_text(valid + "\n[program:new]\ncommand = true\nuser = nobody-at-all\n")
+        beta.write_text(valid + "\n[program:new]\ncommand = true\nuser = no-such-user\n")
         station.cli("cluster update --yes", status=1)
         station.wait_warnings("configuration_invalid host:beta")
         beta.write_text(valid)

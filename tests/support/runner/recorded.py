@@ -1,4 +1,4 @@
-"""Orders, shortens and divides the test files by the time that they took in one run."""
+"""Sorts, shortens and divides the test files by the time that they took in one run."""
 
 from __future__ import annotations
 

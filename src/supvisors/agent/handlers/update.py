@@ -339,7 +339,7 @@ def _read_files(
     ) -> Computation[_Result] | Checked[_Result]:
         return proceed(context, _decoded(context, results, errors, skipped))
 
-    # Nobody keeps this key, so the digests of the environment files cannot confirm a guess.
+    # No host stores this key, so the digests of the environment files cannot confirm a guess.
     argument = f"{'preview' if is_preview else 'begin'} {secrets.token_hex(16)}"
     queries = {
         name: partial(RemoteQuery, action="reread", address=name, namespec="", argument=argument)

@@ -44,11 +44,13 @@ def _invalid_environments(reading: ParsedConf) -> Iterator[ConfigProblem]:
     read_once = functools.cache(read)
 
     for header, path in sorted(paths):
+        if header.startswith(HOOK_PREFIX):
+            continue  # the check of the HTTP server reads and reports it
+
         with acting_as(configured_user(reading) if os.geteuid() == 0 else None):
             content = read_once(path)
 
-        # The check of the HTTP server reports the files of hooks.
-        if content.problem and not header.startswith(HOOK_PREFIX):
+        if content.problem:
             hint = content.hint[0].upper() + content.hint[1:]
             yield problem_at(reading, header, ENVIRONMENT_FILE, content.problem, hint)
 

@@ -335,7 +335,7 @@ class RunRecord:
         probation_s: the `healthy_s` of its cause until it has been ready for that long, then 0.
         departure: where it returns to if its start fails; see `reconciler/returns.py`.
         needs_free_port: see `RunCommand`, and the same module.
-        previous_host: what an init job is told; see `reconciler/previous_host.py`.
+        previous_host: the values of an init job's variables; see `reconciler/previous_host.py`.
     """
 
     address: str

@@ -1,4 +1,4 @@
-"""Tells the init jobs of a colocated application where it last worked, and so has its data."""
+"""Finds the host on which a colocated application last worked, for its init jobs."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def previous_host(
     if run is not None and run.departure and run.departure.timestamp == cause.timestamp != 0:
         found = [run.departure.address] if run.previous_host is None else [run.previous_host.name]
     else:
-        found = [each.worked_on for each in _users_of(application, job) if each.worked_on]
+        found = [each.worked_on for each in _users_of(application, job)]
 
     if not found or host in found:
         return None

@@ -12,13 +12,13 @@ import platform
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from supervisor.datatypes import TRUTHY_STRINGS
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 from supvisors.domain.sections import (
     ADDRESS_SECTION,
     ENVIRONMENT_FILE,
     LOG_TIMESTAMPS,
-    TRUE_WORDS,
 )
 from supvisors.plugin.environment.program_environment import EnvironmentFile, ProgramEnvironment
 from supvisors.text.expansion import ExpansionError, expand
@@ -41,7 +41,7 @@ def attach_host_options(
             sections = [*filter(None, [headers.get(f"group:{group.name}")]), section]
 
             written = [parser.get(each, LOG_TIMESTAMPS, fallback="").lower() for each in sections]
-            if next(filter(None, reversed(written)), "") in TRUE_WORDS:
+            if next(filter(None, reversed(written)), "") in TRUTHY_STRINGS:
                 config.environment[TIMESTAMPS_VARIABLE] = "1"
 
             # The floating address runs as root, and has no use for the application's variables.

@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from supervisor.datatypes import FALSY_STRINGS, TRUTHY_STRINGS
 from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions, UnhosedConfigParser
 
 from supvisors.domain.runs import LoadedRules
@@ -22,14 +23,12 @@ from supvisors.domain.sections import (
     ADDRESS_PROCESS,
     ADDRESS_SECTION,
     CHECK_OPTIONS,
-    FALSE_WORDS,
     GROUP_OPTIONS,
     HIDDEN_TEXT,
     LOG_TIMESTAMPS,
     NO_LOADED_CHECKS,
     PROGRAM_OPTIONS,
     RULE_OPTIONS,
-    TRUE_WORDS,
     LoadedChecks,
     Section,
     UnreadOption,
@@ -230,7 +229,7 @@ class _SectionReader:
                 if is_check or name in self._read_names.get(header, ()):
                     continue
                 is_invalid = (
-                    name == LOG_TIMESTAMPS and value.lower() not in TRUE_WORDS + FALSE_WORDS
+                    name == LOG_TIMESTAMPS and value.lower() not in TRUTHY_STRINGS + FALSY_STRINGS
                 )
                 if name in RULE_OPTIONS or similar_option(name) or is_invalid:
                     yield UnreadOption(

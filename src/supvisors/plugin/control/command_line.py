@@ -33,6 +33,6 @@ def without_command_line(text: str, command: str) -> str:
 
 
 def shown_executable(command: str) -> str:
-    """Return the first word of a valid command if that is a plain name or path, otherwise ''."""
+    """Return the executable of a valid command if that is a plain name or path, otherwise ''."""
     word = shlex.split(command)[0]
     return word if _PROGRAM_NAME.fullmatch(word) else ""

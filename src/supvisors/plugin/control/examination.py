@@ -169,7 +169,7 @@ def _executable(config: ProcessConfig) -> tuple[str, str]:
         return "", f"the user {_user_name(os.geteuid())} cannot execute {name}"
 
 
-def _unusable(what: str, path: str, user: str, verb: str) -> str:
+def _unusable(what: str, path: str, user: str, action: str) -> str:
     """Return why the present user cannot use a file."""
     try:
         os.stat(path)
@@ -177,7 +177,7 @@ def _unusable(what: str, path: str, user: str, verb: str) -> str:
         return f"{what} {path} does not exist"
     except OSError:
         pass
-    return f"the user {user} cannot {verb} {what} {path}"
+    return f"the user {user} cannot {action} {what} {path}"
 
 
 def _unusable_log_directory(path: str, config: ProcessConfig) -> str | None:

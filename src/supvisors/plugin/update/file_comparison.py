@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 #: The files are parsed at most this often, and with at most this share of a processor.
 PERIOD_S: Final = 2
 CPU_SHARE_MAX: Final = 0.01
-#: The same while the files are valid, and nobody asks for the groups.
+#: The same while the files are valid, and no caller needs the groups.
 IDLE_PERIOD_S: Final = 180
 IDLE_CPU_SHARE_MAX: Final = 0.0003
 #: A child that hangs is replaced after this time, because the file system may be mounted again.

@@ -20,7 +20,7 @@ def started(move_after: int | str = 0) -> Shop:
     return shop
 
 
-def told(shop: Shop) -> list[str]:
+def job_starts(shop: Shop) -> list[str]:
     """Return the host of each start of the job, with its previous host and the reason."""
     starts = (e for e in shop.done if (e.action, e.namespec) == ("start", "shop:fetch"))
     return [
@@ -33,14 +33,14 @@ def test_job_learns_of_a_drain_but_not_of_a_restart() -> None:
     for command in (("drain", "beta"), ("restart_application", "shop")):
         shop.ask_master(*command)
         shop.run_for(5)
-    assert told(shop) == ["beta", "gamma beta move", "gamma"]
+    assert job_starts(shop) == ["beta", "gamma beta move", "gamma"]
 
 
 def test_job_learns_of_a_loss() -> None:
     shop = started()
     shop.lose("beta")
     shop.run_for(5)
-    assert told(shop) == ["beta", "gamma beta loss"]
+    assert job_starts(shop) == ["beta", "gamma beta loss"]
 
 
 def test_host_on_which_a_drain_has_failed_is_never_the_previous_one() -> None:
@@ -49,7 +49,7 @@ def test_host_on_which_a_drain_has_failed_is_never_the_previous_one() -> None:
     shop.ask_master("drain", "beta")
     shop.run_for(30)
     assert shop.where("shop:web") == ("beta",)
-    assert told(shop) == ["beta", "gamma beta move", "delta beta move", "beta"]
+    assert job_starts(shop) == ["beta", "gamma beta move", "delta beta move", "beta"]
 
 
 def test_data_is_where_the_database_has_worked_although_its_client_has_not() -> None:
@@ -60,4 +60,4 @@ def test_data_is_where_the_database_has_worked_although_its_client_has_not() -> 
     shop.come_back("beta")
     shop.ask_master("drain", "gamma")
     shop.run_for(10)
-    assert told(shop) == ["beta", "gamma beta loss", "beta gamma move"]
+    assert job_starts(shop) == ["beta", "gamma beta loss", "beta gamma move"]
