@@ -1,2 +1,8 @@
+from supervisor.loggers import Logger
+
 class PDispatcher:
     channel: str
+
+class POutputDispatcher(PDispatcher):
+    childlog: Logger | None
+    normallog: Logger | None

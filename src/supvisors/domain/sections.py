@@ -6,9 +6,10 @@ The plugin collects them without validation, and `rules/sections.py` reads them.
 from __future__ import annotations
 
 import functools
+import itertools
 import re
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
@@ -40,6 +41,20 @@ _OTHER_NAMES: Final = {
     "env_file": ENVIRONMENT_FILE,
     "envfile": ENVIRONMENT_FILE,
 }
+#: Everyday names for our options. Another plugin or another Supervisor may well read them.
+EVERYDAY_NAMES: Final = {
+    **dict.fromkeys(("host", "hosts", "node", "nodes", "run_on", "servers"), "addresses"),
+    **dict.fromkeys(("cron", "crontab", "on_calendar"), "schedule"),
+    **dict.fromkeys(("after", "depends", "depends_on", "needs", "wait_for"), "requires"),
+    **dict.fromkeys(("health_check", "healthcheck", "liveness_probe"), "liveness"),
+    **dict.fromkeys(("max_memory", "mem_limit", "memory_max"), "memory_limit"),
+    **dict.fromkeys(("dotenv", "env_files", "envfiles"), ENVIRONMENT_FILE),
+    **dict.fromkeys(("vip", "virtual_ip"), "floating_address"),
+    "readiness_probe": "readiness",
+    "timestamps": LOG_TIMESTAMPS,
+    "tz": "timezone",
+}
+_OPTION_LINE: Final = re.compile(r"([a-z_]+)\s*=\s*(.*)")
 #: A valid or invalid cron expression: a word such as `@daily`, or the minutes and further fields.
 _LIKE_CRON: Final = re.compile(r"@\w|[\d*][\d*/,-]*\s+[\d*]")
 _BARE_URL: Final = re.compile(r"(?i)https?://")
@@ -52,13 +67,24 @@ ADDRESS_SECTION: Final = f"program:{ADDRESS_PROCESS}"
 
 
 def check_arguments(value: str) -> list[str]:
-    """Split the value of `readiness` or `liveness`, and complete a bare URL to `http=URL`.
+    """Split the value of `readiness` or `liveness` into `name=value` words with lower-case names.
+
+    A bare URL becomes `http=URL`.
 
     Raises:
         ValueError: the quoting is invalid.
     """
-    words = shlex.split(value)
-    return [f"http={word}" if _BARE_URL.match(word) else word for word in words]
+    words = (f"http={word}" if _BARE_URL.match(word) else word for word in shlex.split(value))
+    parts = (word.partition("=") for word in words)
+    return [name.lower() + sign + text for name, sign, text in parts]
+
+
+def indented_options(option: str, value: str) -> Iterator[tuple[str, str]]:
+    """Yield the name and value of each further line of an option that looks like another option."""
+    for above, line in itertools.pairwise(value.split("\n")):
+        is_next_variable = option == "environment" and (not above or above.endswith(","))
+        if (found := _OPTION_LINE.fullmatch(line)) and not is_next_variable:
+            yield found[1], found[2]
 
 
 class Section(NamedTuple):
@@ -121,6 +147,7 @@ class UnreadOption(NamedTuple):
     Attributes:
         value: it may be a secret, so no message shows it.
         has_failover: its section belongs to an application with `failover`.
+        continues: the option of whose value an indent has made it a part, or ''.
     """
 
     header: str
@@ -129,6 +156,7 @@ class UnreadOption(NamedTuple):
     name: str
     value: str
     has_failover: bool
+    continues: str = ""
 
 
 #: By group, its own section and then those of its programs. Without `failover` there are none.
@@ -144,8 +172,8 @@ def similar_option(name: str) -> str:
     known = RULE_OPTIONS | HOST_OPTIONS
     if name in known:
         return ""
-    if name in _OTHER_NAMES:
-        return _OTHER_NAMES[name]
+    if other := _OTHER_NAMES.get(name) or EVERYDAY_NAMES.get(name):
+        return other
 
     closest = get_close_matches(name, known, n=1, cutoff=0.85)
     return closest[0] if closest else ""
@@ -164,9 +192,14 @@ def is_schedule(name: str, value: str) -> bool:
     """Return whether an option is `schedule`, or a misspelling of it such as `shedule`."""
     if name == "schedule":
         return True
-    if similar_option(name) != "schedule":
+    if similar_option(name) != "schedule" or name in EVERYDAY_NAMES:
         return False
-    return not may_be_other_word(name) or bool(_LIKE_CRON.match(value.strip()))
+    return not may_be_other_word(name) or is_like_cron(value)
+
+
+def is_like_cron(value: str) -> bool:
+    """Return whether a value is meant as a cron expression, whether it is valid or not."""
+    return bool(_LIKE_CRON.match(value.strip()))
 
 
 def written_values(sections: Iterable[Section]) -> dict[tuple[str, str], str]:

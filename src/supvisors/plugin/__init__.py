@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.config import config_hook
+from supvisors.plugin.config.rereading import reread_as_at_start
 from supvisors.plugin.control.descriptions import describe_suspensions
 from supvisors.plugin.control.failed_spawns import (
     close_pipes_after_log_errors,
@@ -39,6 +40,7 @@ __all__ = ["make_supvisors_rpcinterface"]
 
 _guard = Guard()
 _guard.wrap(config_hook.install, None)(_guard)
+_guard.wrap(reread_as_at_start, None)()
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(hide_own_programs, None)(_guard)
 _guard.wrap(spare_floating_addresses, None)(_guard)

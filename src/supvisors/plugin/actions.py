@@ -150,10 +150,25 @@ class SupervisorActions:
             with self._runs.starting(hooks, command), hooks.causes.attributed_to(cause):
                 for channel, log in hooks.logs.items():
                     self._run_log_positions[namespec, channel] = log.end()
-                hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
+                hooks.start_with_args(extra_args, lambda: self._start_process(hooks))
         except RPCError as error:
             error.text = without_command_line(error.text, hooks.process.config.command)
             raise
+
+    def _start_process(self, hooks: ProcessHooks) -> None:
+        try:
+            self._rpc.startProcess(hooks.namespec, False)
+        except RPCError as error:
+            if error.code not in (Faults.NO_FILE, Faults.NOT_EXECUTABLE) or not hooks.is_stopped:
+                raise
+
+            # Event listeners expect BACKOFF and FATAL, as after `autostart`. Supervisor's retries
+            # would only delay the master, which repeats the start or tries another host.
+            hooks.process.spawn()
+            if hooks.process.state == ProcessStates.BACKOFF:
+                hooks.process.give_up()
+            if not hooks.process.pid:
+                raise
 
     def _stop(self, namespec: str, cause: object = BY_NOTHING, run: object = None) -> None:
         command = None if run is None else command_from_json(run)
@@ -301,6 +316,8 @@ class SupervisorActions:
             facts["root_commands"] = [name for name in sections if allows_root(sections[name])]
             groups = self._supervisord.options.process_group_configs
             facts["has_other_users"] = any(c.uid for each in groups for c in each.process_configs)
+        if hooks.ready_line is not None:
+            facts["ready_line"] = hooks.ready_line.text, hooks.ready_line.is_found
         if hooks.notify is not None:
             facts |= hooks.notify.describe()
         return json.dumps(facts)

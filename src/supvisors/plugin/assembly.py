@@ -228,6 +228,7 @@ class Assembly:
 
     def _warnings(self) -> list[dict[str, str]]:
         problems = [self._directory.problem, self._pid_table.problem, self.runs.files.problem]
+        problems += self.runs.families.warnings()
         if self._update is not None:
             problems += [self._update.comparison.problem, *self._update.reverted_files.warnings]
         return [asdict(problem) for problem in problems if problem]

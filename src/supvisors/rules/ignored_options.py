@@ -10,14 +10,17 @@ from typing import Final
 
 from supvisors.config import ConfigError, ConfigProblem
 from supvisors.domain.sections import (
+    CHECK_OPTIONS,
+    EVERYDAY_NAMES,
     GROUP_OPTIONS,
+    HOST_OPTIONS,
     LOG_TIMESTAMPS,
     PROGRAM_OPTIONS,
     RULE_OPTIONS,
     GroupSections,
     Section,
     UnreadOption,
-    is_schedule,
+    is_like_cron,
     may_be_other_word,
     similar_option,
 )
@@ -29,6 +32,7 @@ from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
 _KINDS: Final = {row.name: row.kind for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
 #: Almost any word is a valid value of these options.
 _TAKE_NAMES: Final = ("addresses", "apart", "identifiers", "reference", "requires")
+_NEED_NO_FAILOVER: Final = CHECK_OPTIONS | HOST_OPTIONS | {"failover", "schedule"}
 
 
 def ignored_options(
@@ -41,10 +45,15 @@ def ignored_options(
 
 
 def unread_problem(option: UnreadOption) -> ConfigProblem | None:
-    """Return why an option is not read, or None if it may belong to another plugin."""
+    """Return why an option is not read, or None if it may belong to another plugin or a command."""
 
     def problem(text: str, hint: str) -> ConfigProblem:
         return ConfigProblem(option.file, option.line, option.name, "", text, hint, option.header)
+
+    if option.continues:
+        text = f"this line is indented, so Supervisor reads it as a part of {option.continues}"
+        hint = "Remove the indent, or join the line to the one above if it belongs there"
+        return problem(text, hint) if _is_indented_by_accident(option) else None
 
     if option.name == LOG_TIMESTAMPS:
         return problem("this value is not a boolean", "Use true or false")
@@ -70,15 +79,24 @@ def unread_problem(option: UnreadOption) -> ConfigProblem | None:
 
 def _is_misspelled(option: UnreadOption) -> bool:
     """Return whether an unknown option is meant to be the rule option with a similar name."""
-    if not may_be_other_word(option.name):
-        return True
+    if option.name in EVERYDAY_NAMES:
+        return False
 
     # Another plugin may read `scheduler = celery`, so the value decides.
-    intended = similar_option(option.name)
+    return not may_be_other_word(option.name) or _suits(similar_option(option.name), option)
+
+
+def _is_indented_by_accident(option: UnreadOption) -> bool:
+    """Return whether a line is no argument such as `schedule=cosine` of a long command."""
+    return (option.has_failover or option.name in _NEED_NO_FAILOVER) and _suits(option.name, option)
+
+
+def _suits(intended: str, option: UnreadOption) -> bool:
+    """Return whether an unread option has a value that one of our options could have."""
     if intended == "schedule":
-        return is_schedule(option.name, option.value)
+        return is_like_cron(option.value)
     if intended in CHECK_ELEMENTS:
-        return "=" in option.value
+        return "=" in option.value or "://" in option.value
     if intended in _TAKE_NAMES and not option.has_failover:
         return False
     if intended not in _KINDS:

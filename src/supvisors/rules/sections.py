@@ -104,13 +104,15 @@ def _check_element(option: str, value: str, line: int) -> Element:
 
         # Without quotes, the token in `header=Authorization: dXNlcg==` becomes a name.
         known = (*CHECK_ELEMENTS[option].attributes, "header")
-        if not get_close_matches(name.lower(), (*known, *CheckKind, "failures")):
+        if not get_close_matches(name, (*known, *CheckKind, "failures")):
             raise ValueError(f"word {number} begins with none of the names {', '.join(known)}")
         if name in attributes:
             raise ValueError(f"{name} is given twice")
         if name == "header":
             name, _, text = text.partition(":")
             headers.append(Element("header", line, {"name": name}, text.strip(), ()))
+        elif name == CheckKind.NOTIFY and text.lower() in ("true", "yes", "on"):
+            attributes[name] = "true"
         else:
             attributes[name] = text
     return Element(option, line, attributes, "", tuple(headers))

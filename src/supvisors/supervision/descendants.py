@@ -8,14 +8,14 @@ it, because that must work when all of these have failed.
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from enum import Enum, auto
 
 from supvisors.domain.runs import Instruction, Run
 from supvisors.supervision.pid_table import PidEntry
 from supvisors.supervision.process_group import ProcessGroup
-from supvisors.supervision.process_tree import ProcessTree
+from supvisors.supervision.process_tree import ProcessStat, ProcessTree
 
 
 class MainExit(Enum):
@@ -117,6 +117,17 @@ class Descendants:
             self._search()
         return self._processes.descendants
 
+    def ended_by_stop(self) -> list[ProcessStat]:
+        """Return the descendants that would end after a stop of the main process."""
+        with suppress(OSError):
+            if self.must_end(MainExit.STOPPED):
+                return ProcessGroup(self._main.pid).add_descendants(self._scan(), self._main.pipes)
+        return []
+
+    def spare(self, processes: Iterable[ProcessStat]) -> None:
+        """Let some of them, and their future children, outlive the main process."""
+        self._processes.spare(processes)
+
     def stop(self, main_exit: MainExit) -> bool:
         """Send the stop signal to those that must end, and return whether there are any."""
         main = self._main
@@ -131,7 +142,7 @@ class Descendants:
         # With only `killasgroup`, they get no signal before SIGKILL, as in plain Supervisor.
         if self._includes_other_groups or main.stopasgroup:
             has_signalled_group = main_exit is MainExit.STOPPED and main.stopasgroup
-            self._processes.send(main.stopsignal, skips_group=has_signalled_group)
+            self._processes.stop(main.stopsignal, skips_group=has_signalled_group)
         return True
 
     def kill(self) -> None:

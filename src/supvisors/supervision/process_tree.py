@@ -79,6 +79,15 @@ class ProcessTree:
             pending += new
         return [self._processes[pid] for pid in sorted(found) if pid in self._processes]
 
+    def orphans(self) -> list[ProcessStat]:
+        """Return the children of this process and of its ancestors, which adopt any daemon."""
+        reapers = {1}
+        ancestor = self._processes.get(os.getpid())
+        while ancestor is not None and ancestor.pid not in reapers:
+            reapers.add(ancestor.pid)
+            ancestor = self._processes.get(ancestor.parent)
+        return [each for each in self._processes.values() if each.parent in reapers]
+
     def attached_to(self, pipes: Collection[int]) -> list[int]:
         """Return the PIDs of the processes that have one of these inodes as a standard stream."""
         names = (f"pipe:[{inode}]" for inode in pipes)
@@ -92,6 +101,19 @@ class ProcessTree:
                 with suppress(OSError):
                     found[os.readlink(f"/proc/{pid}/fd/{descriptor}")].append(pid)
         return found
+
+
+def read_proc(pid: int, name: str) -> bytes:
+    """Return a file in /proc/PID, or b'' if the process has exited or is hidden from this user."""
+    with suppress(OSError), open(f"/proc/{pid}/{name}", "rb") as stream:
+        return stream.read()
+    return b""
+
+
+def ignores(pid: int, signal_number: int) -> bool:
+    """Return whether a process has set a signal to be ignored."""
+    mask = read_proc(pid, "status").partition(b"\nSigIgn:")[2].partition(b"\n")[0]
+    return bool(int(mask or b"0", 16) << 1 & 1 << signal_number)
 
 
 def has_other_end(pipe: int) -> bool:

@@ -16,6 +16,8 @@ from typing import Any, Final
 _PERCENT: Final = re.compile(
     r"%(?:%|\((?P<name>[^()]+)\)[-+ #0]*[0-9]{0,3}(?:\.[0-9]{0,3})?[hlL]?[diouxXeEfFgGcrsa])?"
 )
+#: The expansion that gives each process of a program its own value.
+PROCESS_NUM: Final = re.compile(r"%\(process_num\)[-+ #0]*[0-9]{0,3}(?:\.[0-9]{0,3})?[dis]")
 #: The start of Supervisor's dictionary of names. Its quotes may have been escaped or removed.
 _DICTIONARY: Final = r"(?s)(?<!\$)\{\\?'?(?:here|ENV_[^\s:']+)\\?'?:.*"
 _KEY_VALUE_PAIRS: Final = r"(?s)(?<=key/value pairs) in value '.*?'(?= in section '|\Z)"
@@ -62,6 +64,26 @@ def expand(text: str, names: Mapping[str, object], option: str) -> str:
             raise ExpansionError(option, problem, f"Use %({name})s") from None
 
     return _PERCENT.sub(replace, text)
+
+
+def expand_known(text: str, names: Mapping[str, object]) -> str:
+    """Return `text` like `expand`, but with each `%` unchanged that `expand` would reject.
+
+    A URL may thus have `%20`, and the agent can expand the `%(host)s` of a check later.
+    """
+
+    def replace(match: re.Match[str]) -> str:
+        try:
+            return expand(match[0], names, "")
+        except ExpansionError:
+            return match[0]
+
+    return _PERCENT.sub(replace, text)
+
+
+def with_process_num(text: str, process_num: int) -> str:
+    """Return a text in which all other names have been expanded, for one process."""
+    return PROCESS_NUM.sub(lambda form: form[0] % {"process_num": process_num}, text)
 
 
 @contextlib.contextmanager

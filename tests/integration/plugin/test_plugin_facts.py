@@ -141,7 +141,7 @@ ENTRIES = {
     "spawn": "own_programs.agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
     "causes": "control.causes:Causes.record_start control.causes:Causes.record_stop",
     "runs": "control.run_control:RunControl.admit_spawn control.run_control:RunControl.observe "
-    "control.run_control:RunControl.poll control.run_control:RunControl.defers_exit "
+    "control.run_control:RunControl.poll control.families:Families.defers_exit "
     "control.run_control:RunControl.end",
     "intents": "recovery.run_files:RunFiles.instructions",
     "poll": "main_loop.wake:Wakeups.shorten main_loop.wake:Wakeups.at main_loop.wake:Wakeups.soon",

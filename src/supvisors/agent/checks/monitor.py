@@ -17,7 +17,6 @@ import contextlib
 import json
 import math
 import os
-import re
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
@@ -49,6 +48,8 @@ from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.rules.section_checks import with_section_checks
 from supvisors.supervision.fence_guard import now_s
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
+from supvisors.text.expansion import with_process_num
+from supvisors.text.output_search import TextSearch
 from supvisors.text.timestamps import without_timestamps
 
 #: The limit on concurrent attempts of one check, for all processes of a program together.
@@ -61,19 +62,13 @@ FIRST_PERIOD_S: Final = 5
 #: The delay before a request that supervisord could not serve is repeated.
 RETRY_S: Final = 1.0
 LOG_PIECE_BYTES: Final = 64 * 1024
-#: Colours and other control sequences, links, and the character set codes that `tput sgr0` writes.
-_TERMINAL_CODE: Final = re.compile(
-    r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\a\x1b]*(?:\a|\x1b\\)|\x1b\([0-~]|\x0f"
-)
-#: The room for an unfinished terminal code at the end of a piece of a log.
-_CODE_LENGTH_MAX: Final = 256
 _SOCKET_LOST: Final = (
     "the notify socket of the process is lost or could not be created",
     "restart the process",
 )
-_NO_LOG: Final = (
-    "stdout cannot be read: no log file",
-    "set stdout_logfile to a regular file, and run 'supervisorctl update'",
+_NOT_LOGGED: Final = (
+    "the process is older than its check, and its earlier output is in no log file",
+    "restart the process",
 )
 _OUTPUT_LOST: Final = (
     "the output of the process was lost when its supervisord died",
@@ -126,6 +121,7 @@ class ExecutionFacts(msgspec.Struct):
     is_on_test: bool = False
     has_timestamps: bool = False
     needs_evidence: bool = False
+    ready_line: tuple[str, bool] = ("", False)
 
 
 @dataclass(slots=True)
@@ -187,8 +183,9 @@ class Monitor:
         self._readiness_tried_s = 0.0
         self._command_results: dict[str, str] = {}
         self._root_problems: dict[object, asyncio.Future[str | Exception]] = {}
-        #: By channel, the offset and file ID to read next, and the end of the text before them.
-        self._log_positions: dict[str, tuple[int, int, str]] = {}
+        #: By channel, the offset and file ID to read next.
+        self._log_positions: dict[str, tuple[int, int]] = {}
+        self._log_searches: dict[str, TextSearch] = {}
         self._has_lost_output = False
 
         self._tasks = {"begin": start_task(self._begin())}
@@ -249,7 +246,7 @@ class Monitor:
             limits["memory_limit"] = MEMORY_FAILURES
         self._counts = FailureCounts(limits)
 
-        self._log_positions = {name: (*start, "") for name, start in self._facts.logs.items()}
+        self._log_positions = dict(self._facts.logs)
         if self._facts.needs_evidence:
             self._awaited = list(limits)
             self._begin_readiness_test()
@@ -621,7 +618,7 @@ class Monitor:
         Raises:
             AttemptError: the attempt could not be made, which is also recorded as a warning.
         """
-        if check.kind in (CheckKind.EXEC, CheckKind.NOTIFY):
+        if check.kind in (CheckKind.EXEC, CheckKind.LOG, CheckKind.NOTIFY):
             await self._refresh_facts()
 
         output = bytearray()
@@ -659,9 +656,10 @@ class Monitor:
             case CheckKind.TCP:
                 return await probe_tcp(self._target(check))
             case CheckKind.HTTP:
-                return await probe_http(self._target(check), check.headers)
+                headers = ((n, with_process_num(v, facts.process_num)) for n, v in check.headers)
+                return await probe_http(self._target(check), tuple(headers))
             case CheckKind.LOG:
-                return await self._search_logs(check.target)
+                return await self._search_output(self._target(check))
             case CheckKind.EXEC:
                 return await self._run_command(element, check.target, output)
 
@@ -721,48 +719,51 @@ class Monitor:
         if why:
             raise _SkippedError(why, ROOT_HINT.format(name))
 
-    async def _search_logs(self, text: str) -> str:
-        """Search the output that was written since the last attempt.
+    async def _search_output(self, text: str) -> str:
+        """Return '' if the process has written a text, and otherwise why the check fails."""
+        searched, is_found = self._facts.ready_line
+        if searched != text:  # the process has got this check after its spawn
+            is_found = await self._search_logs(text)
+        return "" if is_found else "the text was not found"
+
+    async def _search_logs(self, text: str) -> bool:
+        """Search the log files for the output that was written since the last attempt.
 
         Raises:
-            AttemptError: the text was not found, and the main log cannot be read. That is the log
-                of stdout, or that of stderr if stdout has none.
+            AttemptError: the text was not found, and the log of stdout cannot be read.
         """
         if self._facts.is_adopted:
             raise AttemptError(*_OUTPUT_LOST)
 
+        clean = without_timestamps if self._facts.has_timestamps else str
         pending = list(self._log_positions)
-        problems = {} if "stdout" in pending else {"stdout": AttemptError(*_NO_LOG)}
+        is_logged = "stdout" in pending
         while pending:
             channel = pending.pop(0)
-            offset, file_id, before = self._log_positions[channel]
+            offset, file_id = self._log_positions[channel]
             argument = f"{channel} {LOG_PIECE_BYTES} {offset} {file_id}"
             done = await self._request("tail", argument=argument)
             if done.fault:
-                problems[channel] = AttemptError(f"{channel} cannot be read: {done.text}")
+                is_logged &= channel != "stdout"
                 continue
 
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
             self._has_lost_output |= has_gap
-            searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
-            if self._facts.has_timestamps:
-                searched = without_timestamps(searched)
-            if text in searched:
-                return ""
-            kept = searched[-len(text) - _CODE_LENGTH_MAX :]
-            self._log_positions[channel] = offset, file_id, kept
+            search = self._log_searches.setdefault(channel, TextSearch(text, clean))
+            if search.finds(piece, has_gap=has_gap):
+                return True
+            self._log_positions[channel] = offset, file_id
             if has_more:
                 pending.append(channel)
 
-        problem = problems.get("stdout") or problems.get("stderr")
-        main_channel = min(self._log_positions, key=("stdout", "stderr").index, default="stdout")
-        if main_channel in problems:
-            raise problem or problems[main_channel]
-        return f"the text was not found, but {problem}" if problem else "the text was not found"
+        if not is_logged:
+            self._has_lost_output = True
+            raise AttemptError(*_NOT_LOGGED)
+        return False
 
     def _target(self, check: Check) -> str:
         if check.kind not in (CheckKind.TCP, CheckKind.HTTP):
-            return check.target
+            return with_process_num(check.target, self._facts.process_num)
         return check.target % {"process_num": self._facts.process_num, "host": self._host.name}
 
     def _reason(self, element: str, check: Check, result: str, hint: str = "") -> str:

@@ -71,11 +71,6 @@ def _with_own_checks(reading: ParsedConf, process: str, rule: ProcessRule) -> Pr
 
 
 def _problem(reading: ParsedConf, process: str, check: Check) -> tuple[str, str] | None:
-    if check.kind is CheckKind.LOG and process in reading.without_log_file:
-        return (
-            f"{process} has no log file on this host, so its log check can never pass",
-            "Set its stdout_logfile to a regular file, or use another type of check",
-        )
     if check.kind is CheckKind.EXEC and (problem := check_command(reading.checks, check.target)[1]):
         return (
             f"{process} cannot be checked on this host: {problem}",

@@ -19,6 +19,7 @@ def ignored_option_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
     for option in reading.unread_options:
         if problem := unread_problem(option):
             yield problem
+        if problem or option.continues:
             continue
         hint = (
             f"If you meant {similar_option(option.name)}, correct the spelling. Ignore this if "

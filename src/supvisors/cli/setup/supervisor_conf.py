@@ -79,7 +79,6 @@ class ParsedConf:
         rule_sections: the rule options of the groups that have `failover`.
         check_sections: the health checks of the other groups.
         unread_options: the other options that look like rules.
-        without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
         indexes: the index of each process for `#` and `@`, by namespec.
         autostarted: the names of the processes with `autostart`, by section and group.
@@ -104,7 +103,6 @@ class ParsedConf:
     rule_sections: GroupSections
     check_sections: GroupSections
     unread_options: tuple[UnreadOption, ...]
-    without_log_file: frozenset[str]
     identifier: str
     processes: dict[str, tuple[str, ...]]
     indexes: dict[str, int]
@@ -181,7 +179,6 @@ def _read(reader: _Reader) -> ParsedConf:
             if not reader.supvisors_sections[name]
         },
         unread_options=tuple(reader.supvisors_unread_options),
-        without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
         indexes=reader.indexes,
@@ -225,10 +222,8 @@ def _with_running_state_dir(reading: ParsedConf, supervisord_user: str) -> Parse
     return reading
 
 
-def _is_log_file(option: object) -> bool:
-    """Return whether Supervisor's value of a `…_logfile` option can be a regular file."""
-    if not isinstance(option, str):
-        return option is not None  # AUTO
+def _is_log_file(option: str) -> bool:
+    """Return whether the value of `logfile` can be a regular file."""
     return can_be_read_back(option) and (os.path.isfile(option) or not os.path.exists(option))
 
 
@@ -265,7 +260,6 @@ class _Reader(ServerOptions):
         self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
         self.configs: dict[str, Any] = {}
         self.sections: dict[str, str] = {}
-        self.without_log_file: set[str] = set()
         self.supvisors_sections: GroupSections = {}  # set by the plugin
         self.supvisors_check_sections: GroupSections = {}  # likewise
         self.supvisors_unread_options: list[UnreadOption] = []  # likewise
@@ -377,8 +371,6 @@ class _Reader(ServerOptions):
             self.indexes[namespec(group_name, config.name)] = index
             self.configs[namespec(group_name, config.name)] = config
             self.sections[namespec(group_name, config.name)] = section
-            if not any(map(_is_log_file, (config.stdout_logfile, config.stderr_logfile))):
-                self.without_log_file.add(namespec(group_name, config.name))
         if names := tuple(config.name for config in configs if config.autostart):
             self.autostarted[section, group_name] = names
         return configs

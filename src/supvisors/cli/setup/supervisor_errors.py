@@ -8,14 +8,17 @@ reported without an option.
 from __future__ import annotations
 
 import ast
+import codecs
 import configparser
 import os
 import re
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final, TypeVar
 
 from supvisors.cli.setup.supervisor_conf import ParsedConf, SupervisorError
 from supvisors.config import ConfigProblem, locate_in_files
+from supvisors.domain.sections import indented_options
 from supvisors.plugin.config.config_hook import FACTORY
 from supvisors.text.expansion import ExpansionError, expand, without_environment
 
@@ -76,13 +79,13 @@ HINTS: Final = (
     ),
     Hint("not include supervisord section", "Add a line: [supervisord]"),
     Hint("no files setting", "Add a line such as: files = conf.d/*.conf", "files"),
-    Hint("codec can't decode", "Save the file as UTF-8"),
     Hint("", "Correct this error; it prevents supervisord from starting"),
 )
 
 _QUOTED = re.compile(r"""(['"])(.+?)\1""")
 _BRACKETED = re.compile(r"\[(?P<section>[^\[\]]+)\]")
 _UNITS = ("", "kb", "mb", "gb")
+_SAVE_AS_UTF_8: Final = "Save the file as UTF-8 without a byte order mark (BOM)"
 #: Options whose values are never shown.
 _SECRET_OPTIONS = ("environment", "password")
 
@@ -94,6 +97,8 @@ def as_problems(raised: SupervisorError, reading: ParsedConf) -> list[ConfigProb
     parsing = _cause(raised.error, configparser.ParsingError)
     if parsing is not None:
         return _unreadable_lines(parsing)
+    if (decoding := _cause(raised.error, UnicodeDecodeError)) is not None:
+        return [_undecodable(reading.files[-1], decoding)]  # Supervisor has stopped at that file
     if (expansion := _cause(raised.error, ExpansionError)) is not None:
         message = expansion.problem
         fix = expansion.fix
@@ -106,6 +111,14 @@ def as_problems(raised: SupervisorError, reading: ParsedConf) -> list[ConfigProb
             message, hint, _candidate_sections(message, raised, reading), reading
         )
     where = locate_in_files(*reading.files, section=section)
+
+    # Supervisor's message about such a value does not always lead to its option.
+    for above, value in _items(section, reading):
+        is_suspect = above == option or (not option and above != "command")
+        for name, _ in indented_options(above, value) if is_suspect else ():
+            message = f"the indented line with {name} below it has become a part of its value"
+            return [ConfigProblem(*where(above), above, "", message, "Remove the indent", section)]
+
     file, line = where(option)
     if line is None:
         file, line = where("")  # the option is not set, so point at the section
@@ -131,8 +144,21 @@ def _unexpanded_option(
     return "", error.option
 
 
+def _undecodable(file: str, error: UnicodeDecodeError) -> ConfigProblem:
+    content = Path(file).read_bytes()
+    line = content.count(b"\n", 0, content.find(error.object) + error.start) + 1
+    problem = f"this line has the byte {error.object[error.start]:#x}, which is not valid UTF-8"
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        problem = "the file begins with the byte order mark of UTF-16"
+    return ConfigProblem(file, line, "", "", problem, _SAVE_AS_UTF_8, "")
+
+
 def _unreadable_lines(error: configparser.ParsingError) -> list[ConfigProblem]:
     if isinstance(error, configparser.MissingSectionHeaderError):
+        if error.line.startswith("\N{BYTE ORDER MARK}"):
+            problem = "the file begins with a byte order mark, which Supervisor cannot read"
+            return [ConfigProblem(error.source, error.lineno, "", "", problem, _SAVE_AS_UTF_8, "")]
+
         problem = f"the line {error.line.strip()!r} comes before the first section header"
         hint = "Add a section header such as [supervisord] above it"
         return [ConfigProblem(error.source, error.lineno, "", "", problem, hint, "")]

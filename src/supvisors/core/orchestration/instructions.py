@@ -56,7 +56,7 @@ def with_checks(instruction: Instruction, rule: ProcessRule) -> Instruction:
     return replace(
         instruction,
         has_checks=True,
-        readiness=f"{readiness.kind} {readiness.target}".rstrip() if readiness else "",
+        readiness=" ".join(filter(None, (readiness.kind, readiness.target))) if readiness else "",
         awaits_notify=readiness is not None and readiness.kind is CheckKind.NOTIFY,
         watchdog_s=liveness.period_s if liveness and liveness.kind is CheckKind.WATCHDOG else 0,
     )

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import functools
 import os
-import platform
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -18,10 +17,12 @@ from supervisor.options import ProcessConfig, ProcessGroupConfig, ServerOptions,
 from supvisors.domain.sections import (
     ADDRESS_SECTION,
     ENVIRONMENT_FILE,
+    HOST_OPTIONS,
     LOG_TIMESTAMPS,
 )
+from supvisors.plugin.config.section_names import fixed_names, variable_names
 from supvisors.plugin.environment.program_environment import EnvironmentFile, ProgramEnvironment
-from supvisors.text.expansion import ExpansionError, expand
+from supvisors.text.expansion import ExpansionError, expand, expand_known, with_process_num
 
 FILES_VARIABLE: Final = "SUPVISORS_ENVIRONMENT_FILES"
 TIMESTAMPS_VARIABLE: Final = "SUPVISORS_LOG_TIMESTAMPS"
@@ -32,7 +33,6 @@ def attach_host_options(
 ) -> None:
     """Store the results of `environment_of` and `has_timestamps` in freshly parsed groups."""
     file_at = functools.cache(functools.partial(EnvironmentFile, options))
-    names = {"host_node_name": platform.node(), **options.environ_expansions, "here": options.here}
     headers = {each.replace(" ", ""): each for each in parser.sections()}
 
     for group in groups:
@@ -40,8 +40,12 @@ def attach_host_options(
             section = config.supvisors_section
             sections = [*filter(None, [headers.get(f"group:{group.name}")]), section]
 
-            written = [parser.get(each, LOG_TIMESTAMPS, fallback="").lower() for each in sections]
-            if next(filter(None, reversed(written)), "") in TRUTHY_STRINGS:
+            if not any(parser.has_option(each, name) for each in sections for name in HOST_OPTIONS):
+                continue
+            names = _names(options, parser, config, group.name)
+
+            written = (parser.get(each, LOG_TIMESTAMPS, fallback="") for each in reversed(sections))
+            if expand_known(next(filter(None, written), ""), names).lower() in TRUTHY_STRINGS:
                 config.environment[TIMESTAMPS_VARIABLE] = "1"
 
             # The floating address runs as root, and has no use for the application's variables.
@@ -51,15 +55,19 @@ def attach_host_options(
             if not sections or section == ADDRESS_SECTION:
                 continue
 
-            own_names = {
-                **names,
-                "group_name": group.name,
-                "program_name": section.partition(":")[2].strip(),
-                "process_num": config.supvisors_process_num,
-            }
-            files = {each: file_at(environment_path(parser, each, own_names)) for each in sections}
+            files = {each: file_at(environment_path(parser, each, names)) for each in sections}
             config.environment[FILES_VARIABLE] = ":".join(each.path for each in files.values())
             config.supvisors_environment = ProgramEnvironment(files, config.environment)
+
+
+def _names(
+    options: ServerOptions, parser: UnhosedConfigParser, config: ProcessConfig, group: str
+) -> dict[str, object]:
+    """Return the names that the `command` of a process can expand."""
+    source = options, parser, config.supvisors_section, group
+    number = config.supvisors_process_num
+    variables = {n: with_process_num(value, number) for n, value in variable_names(*source).items()}
+    return {**fixed_names(*source), **variables, "process_num": number}
 
 
 def environment_path(parser: UnhosedConfigParser, section: str, names: Mapping[str, object]) -> str:

@@ -25,6 +25,7 @@ from supvisors.domain.sections import (
     CHECK_OPTIONS,
     GROUP_OPTIONS,
     HIDDEN_TEXT,
+    HOST_OPTIONS,
     LOG_TIMESTAMPS,
     NO_LOADED_CHECKS,
     PROGRAM_OPTIONS,
@@ -32,14 +33,18 @@ from supvisors.domain.sections import (
     LoadedChecks,
     Section,
     UnreadOption,
+    indented_options,
     similar_option,
     written_values,
 )
 from supvisors.files.reading import opened
 from supvisors.plugin.config.expanded_options import ExpandedOptions
 from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.config.section_names import fixed_names, variable_names
 from supvisors.plugin.config.shared_checks import shared_check
+from supvisors.plugin.config.spellings import in_rule_spelling
 from supvisors.plugin.config.start_mode import set_start_modes
+from supvisors.text.expansion import expand_known
 
 #: This limits the size of a message to the agent.
 UNREAD_OPTIONS_MAX: Final = 1000
@@ -195,14 +200,16 @@ class _SectionReader:
         options = dict(section.options)
         for name in options.keys() & {"readiness", "liveness"}:
             expanded, line = options[name]
-            written = _expand(self._parser.get(section.header, name), _names(section.header, group))
+            fixed = fixed_names(self._options, self._parser, section.header, group)
+            written = _expand(self._parser.get(section.header, name), fixed)
             options[name] = shared_check(expanded, written), line
         return section._replace(options=options)
 
     def _section(self, header: str, group: str, names: frozenset[str]) -> Section:
-        known = {**self._options.environ_expansions, **_names(header, group)}
+        source = self._options, self._parser, header, group
+        known = fixed_names(*source) | variable_names(*source)
         written = {
-            name: (_expand(value, known), self._line(header, name))
+            name: (in_rule_spelling(name, _expand(value, known)), self._line(header, name))
             for name, value in self._parser.items(header)
             if name in names
         }
@@ -211,7 +218,8 @@ class _SectionReader:
         if header.startswith("group:"):
             return section
         template = self._parser.get(header, "process_name", fallback="%(program_name)s")
-        process, is_pattern = _process_of(_expand(template, known))
+        portable = {name: known[name] for name in known.keys() - {"host_node_name", "numprocs"}}
+        process, is_pattern = _process_of(_expand(template, portable))
         return section._replace(process=process, is_pattern=is_pattern)
 
     def unread_options(self, with_processes: Collection[str]) -> Iterator[UnreadOption]:
@@ -225,21 +233,30 @@ class _SectionReader:
             if not header.startswith("group:") and header not in with_processes:
                 continue
             for name, value in self._parser.items(header):
+                for indented, text in indented_options(name, value):
+                    if indented in RULE_OPTIONS | HOST_OPTIONS:
+                        yield self._unread(header, indented, text)._replace(continues=name)
+
                 is_check = name in CHECK_OPTIONS and not header.startswith("group:")
                 if is_check or name in self._read_names.get(header, ()):
                     continue
-                is_invalid = (
-                    name == LOG_TIMESTAMPS and value.lower() not in TRUTHY_STRINGS + FALSY_STRINGS
-                )
+                is_invalid = name == LOG_TIMESTAMPS and not self._is_boolean(header, value)
                 if name in RULE_OPTIONS or similar_option(name) or is_invalid:
-                    yield UnreadOption(
-                        header,
-                        _valid(self._file(header)),
-                        self._line(header, name),
-                        name,
-                        _expand(value, self._options.environ_expansions),
-                        has_failover=header in self._read_names,
-                    )
+                    yield self._unread(header, name, value)
+
+    def _is_boolean(self, header: str, value: str) -> bool:
+        variables = variable_names(self._options, self._parser, header, "")
+        return _expand(value, variables).lower() in TRUTHY_STRINGS + FALSY_STRINGS
+
+    def _unread(self, header: str, name: str, value: str) -> UnreadOption:
+        return UnreadOption(
+            header,
+            _valid(self._file(header)),
+            self._line(header, name),
+            name,
+            in_rule_spelling(name, _expand(value, self._options.environ_expansions)),
+            has_failover=header in self._read_names,
+        )
 
     def _file(self, header: str) -> str:
         return self._parser.section_to_file.get(header) or str(self._options.configfile)
@@ -258,13 +275,8 @@ def _add_address(options: ServerOptions, group: ProcessGroupConfig, command: lis
         group.process_configs += options.processes_from_section(parser, ADDRESS_SECTION, group.name)
 
 
-def _names(header: str, group: str) -> dict[str, str]:
-    return {"group_name": group, "program_name": header.partition(":")[2].strip()}
-
-
-def _expand(value: str, known: Mapping[str, str]) -> str:
-    """Expand the known names. Others, such as the `%(process_num)d` of a check, are kept."""
-    return _valid(_EXPANSION.sub(lambda found: known.get(found[1], found[0]), value))
+def _expand(value: str, known: Mapping[str, object]) -> str:
+    return _valid(expand_known(value, known))
 
 
 def _valid(text: str) -> str:

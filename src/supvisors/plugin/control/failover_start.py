@@ -27,6 +27,8 @@ from supvisors.supervision.runs.failover import STOPPING_HOST_WAIT_S
 
 #: How long a start waits for an agent and a master, and for the master's command.
 CLUSTER_WAIT_S: Final = 10.0
+#: The same if the start has had to start the agent, which must first find the other hosts.
+ASSEMBLY_WAIT_S: Final = 30.0
 #: How long a rejected request is repeated. The master may not have this host's last report yet.
 REPEAT_S: Final = 3.0
 POLL_S: Final = 0.1
@@ -43,6 +45,7 @@ class FailoverStart:
 
     Args:
         start_here: performs the call on this host.
+        start_agent: starts the agent if it is stopped, and returns whether it was.
         wait: the call returns only when the program has started.
     """
 
@@ -52,6 +55,7 @@ class FailoverStart:
         calls: PendingCalls,
         hooks: ProcessHooks,
         start_here: Callable[[], object],
+        start_agent: Callable[[], bool],
         *,
         wait: bool,
     ) -> None:
@@ -63,6 +67,7 @@ class FailoverStart:
         self._name = hooks.namespec
         self._spawns = hooks.spawns
         self._start_here = start_here
+        self._start_agent = start_agent
         self._wait = wait
 
     def begin(self) -> object:
@@ -100,7 +105,9 @@ class FailoverStart:
 
     def _start(self) -> _Steps:
         self._policy.record_own_start(self._name)
-        yield from _until(lambda: not self._policy.awaits_master(self._name), CLUSTER_WAIT_S)
+        is_assembling = self._policy.awaits_master(self._name) and self._start_agent()
+        limit_s = ASSEMBLY_WAIT_S if is_assembling else CLUSTER_WAIT_S
+        yield from _until(lambda: not self._policy.awaits_master(self._name), limit_s)
 
         if self._tracker.conditions.has_master and (host := self._policy.stopping_host(self._name)):
             yield from self._await_start_by(host)

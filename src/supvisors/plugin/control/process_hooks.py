@@ -27,6 +27,7 @@ from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause, Run, Ru
 from supvisors.plugin.config.host_options import has_timestamps
 from supvisors.plugin.config.program_kind import floating_ip_of
 from supvisors.plugin.config.start_mode import is_job, start_mode_of
+from supvisors.plugin.control.background import LAUNCH_VARIABLE, is_launcher, launch_id
 from supvisors.plugin.control.causes import Causes
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.failed_spawns import forget_closed_pipes
@@ -38,6 +39,7 @@ from supvisors.plugin.environment.reading import Content
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.logs.directories import create_directories
 from supvisors.plugin.logs.log_reading import ProgramLog
+from supvisors.plugin.logs.ready_line import ReadyLine
 from supvisors.plugin.logs.timestamps import stamp_lines
 from supvisors.plugin.rpc.callers import is_local
 from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
@@ -81,7 +83,7 @@ class ProcessHooks:
         admit_spawn: called before each spawn; returns False to prevent it.
         flush: records the STARTING event that was deferred until the PID is known.
         defers_exit: returns whether to hide an exit from Supervisor until the process group is
-            empty; see `RunControl.defers_exit`.
+            empty; see `Families.defers_exit`.
         instruction_of: returns the instruction for the program with a namespec.
         arm_fence_guard: returns the guard that the program with a namespec needs, or None.
 
@@ -90,6 +92,7 @@ class ProcessHooks:
         logs: the log of each output channel that has a log file.
         log_starts: by channel, the offset and file ID at which the current process's output begins.
         notify: the socket of the current process, if it was spawned with a check that needs one.
+        ready_line: the search in its output, if it was spawned with a `log` check.
         spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
         descendants: see `PidEntry`.
         stopped_s: when the last stop began, on `time.monotonic`.
@@ -102,6 +105,7 @@ class ProcessHooks:
     suspended_s = 0.0
     command: RunCommand | None = None
     notify: NotifySocket | None = None
+    ready_line: ReadyLine | None = None
 
     def __init__(
         self,
@@ -190,10 +194,7 @@ class ProcessHooks:
                 if floating_ip_of(process.config):  # it looks there for the hosts and a pause
                     options = process.config.options.supvisors.effective
                     os.environ["SUPVISORS_STATE_DIR"] = options["state_dir"].strip()
-                command = self.command or RunCommand("", 0)
-                if command.previous_host or self._instruction_of(self.namespec).is_init_job:
-                    os.environ["SUPVISORS_PREVIOUS_HOST"] = command.previous_host
-                    os.environ["SUPVISORS_MOVE_REASON"] = command.move_reason
+                self._prepare_child(self._instruction_of(self.namespec))
             try:
                 process.config.environment = full_environment(process.config)
                 if self._fence_guard is not None:
@@ -203,6 +204,19 @@ class ProcessHooks:
             spawn_as_child(*arguments, **keywords)
 
         process._spawn_as_child = prepare_and_exec
+
+    def _prepare_child(self, instruction: Instruction) -> None:
+        command = self.command or RunCommand("", 0)
+        if command.previous_host or instruction.is_init_job:
+            os.environ["SUPVISORS_PREVIOUS_HOST"] = command.previous_host
+            os.environ["SUPVISORS_MOVE_REASON"] = command.move_reason
+        if is_launcher(instruction):
+            os.environ[LAUNCH_VARIABLE] = launch_id(os.getppid(), os.getpid())
+
+        # As under cron, a job that reads its input must not wait for ever.
+        stdin = self.process.pipes["child_stdin"]
+        if stdin is not None and (instruction.is_scheduled or is_job(self.process.config)):
+            os.dup2(os.open(os.devnull, os.O_RDONLY), stdin)
 
     def _override_finish(self) -> None:
         process = self.process
@@ -280,7 +294,10 @@ class ProcessHooks:
             ) from error
 
     def _watch_logs(self, stampers: dict[str, LineStamper]) -> None:
-        """Observe the log files that Supervisor has opened for a new run."""
+        """Observe the log files that Supervisor has opened for a new run, and the output."""
+        if self.ready_line is not None:
+            self.ready_line.watch(self.process)
+
         for dispatcher in self.process.dispatchers.values():
             # The standard output of an event listener has only a `childlog`.
             logger = getattr(dispatcher, "normallog", getattr(dispatcher, "childlog", None))

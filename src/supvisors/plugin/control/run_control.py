@@ -12,7 +12,6 @@ import threading
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from supervisor.process import Subprocess
@@ -30,39 +29,34 @@ from supvisors.domain.runs import (
     ProcessCause,
     RunCommand,
 )
+from supvisors.plugin.config.config_hook import process_num_of
 from supvisors.plugin.config.failover_rules import read_group_rules
 from supvisors.plugin.config.own_instance import state_dir_conflict
 from supvisors.plugin.config.rule_sections import checks_of, sections_of
 from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.checked_ports import CheckedPorts, PortState
 from supvisors.plugin.control.command_line import without_command_line
+from supvisors.plugin.control.families import Families
 from supvisors.plugin.control.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.control.notify_socket import NotifySocket
-from supvisors.plugin.control.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.plugin.control.process_hooks import ProcessHooks, hooks_of
 from supvisors.plugin.control.start_retries import StartRetries
 from supvisors.plugin.control.suspension import Suspension
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.logs.ready_line import ReadyLine
 from supvisors.plugin.main_loop.wake import Wakeups
 from supvisors.plugin.own_programs.agent_program import agent_of, is_agent, user_of
 from supvisors.plugin.recovery.run_files import RunFiles
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.supervision import fence_guard
-from supvisors.supervision.descendants import (
-    Descendants,
-    MainExit,
-    may_end_descendants,
-    must_not_overlap,
-)
-from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.conditions import Rejection
+from supvisors.supervision.runs.loaded_checks import awaited_text
 from supvisors.supervision.runs.tracker import RunTracker
+from supvisors.text.expansion import with_process_num
 
 if TYPE_CHECKING:
     from supervisor.supervisord import Supervisor
-
-GROUP_POLL_S: Final = 0.02
-KILL_REPEAT_S: Final = 1.0
 
 _SHUTDOWN_SIGNALS: Final = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGQUIT})
 
@@ -112,21 +106,6 @@ _PORT_TAKEN: Final = (
 )
 
 
-@dataclass
-class _Remainder:
-    """The descendants that have outlived a program's main process.
-
-    Attributes:
-        kill_s: when they get SIGKILL, on `time.monotonic`.
-        finish: lets Supervisor see the exit of the main process, if that has been held back.
-    """
-
-    namespec: str
-    descendants: Descendants
-    kill_s: float
-    finish: Callable[[], object] | None = None
-
-
 def _stop_process(hooks: ProcessHooks, cause: ProcessCause) -> None:
     process = hooks.process
     if process.state == ProcessStates.EXITED:  # it is waiting for `autorestart`
@@ -135,17 +114,6 @@ def _stop_process(hooks: ProcessHooks, cause: ProcessCause) -> None:
     elif process.state in RUNNING_STATES:
         with hooks.causes.attributed_to(cause):
             process.stop()
-
-
-def _main_exit(hooks: ProcessHooks, status: int) -> MainExit:
-    """Return why a process has exited, given its wait status."""
-    if hooks.process.state == ProcessStates.STOPPING:
-        return MainExit.STOPPED
-    if status == UNKNOWN_STATUS:
-        return MainExit.UNKNOWN
-    if not hooks.is_expected(status):
-        return MainExit.CRASHED
-    return MainExit.RECYCLED if hooks.autorestarts(expected=True) else MainExit.FINISHED
 
 
 class RunControl:
@@ -173,6 +141,7 @@ class RunControl:
         self.files = RunFiles(guard)
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
         self.suspension = Suspension(guard, self.tracker, self.fence_guards, socket_directory)
+        self.families = Families(guard, self.tracker, self._wake_in, self._on_remainder_ended)
         self._start_retries = StartRetries(self.tracker)
         self._ports = CheckedPorts(self.tracker)
         self._guard = guard
@@ -180,18 +149,12 @@ class RunControl:
         self._has_begun = False
         self._wakeups: Wakeups | None = None
         self._is_instructed = False
-        self._remainders: list[_Remainder] = []
-        self._next_poll_s = 0.0
         self._configs: object = None
         self._rereads = 0
         self._fence_due_s: float | None = None
         self._read_renewals = guard.wrap(read_renewals, None)
         self._socket_directory = socket_directory
         self._on_trigger = on_trigger
-        #: The processes whose descendants were found before their stop, with those descendants.
-        self._families: dict[ProcessHooks, Descendants] = {}
-        #: All restarts in one iteration of supervisord's loop share one scan of /proc.
-        self._tree: ProcessTree | None = None
 
     # --- supervisord -----------------------------------------------------------------------
 
@@ -237,8 +200,7 @@ class RunControl:
             is_last: supervisord is exiting and not reloading, so the run state is also saved.
         """
         self._wakeups = None
-        for remainder in self._remainders:
-            remainder.descendants.kill()
+        self.families.close()
         if is_last:
             self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
         self.suspension.permit_guard.end(is_last=is_last)
@@ -251,18 +213,17 @@ class RunControl:
         self._is_instructed = True
         self.tracker.instruct(instructions)
         self.suspension.follow_rules()
+        self.families.follow_instructions()
 
     def poll(self) -> None:
         """Check leftover process groups, health restarts and retries, and save the local stops."""
         self.detect_shutdown()
-        if self._remainders and time.monotonic() >= self._next_poll_s:
-            self._poll_remainders()
-        if self._families:
+        self.families.poll()
+        if self.families.stopping:
             self._respawn_unhealthy()
         self._start_retries.poll()
         self._restart_updated()
-        self.suspension.poll()
-        self._tree = None
+        self.suspension.poll(self.families.background_groups())
         self.files.save_stops(self.tracker.local_stops())
         self.files.save_runs(tuple(self.tracker.programs.updated.values()))
 
@@ -326,7 +287,7 @@ class RunControl:
             return
 
         # A restart is under way, and the new guard would not find what is left of the old process.
-        if hooks.process.state == ProcessStates.STOPPING or self._has_remainder(namespec):
+        if hooks.process.state == ProcessStates.STOPPING or self.families.has_remainder(namespec):
             return
 
         # The new guard comes first, so that the program is never without one.
@@ -389,7 +350,10 @@ class RunControl:
 
     def remove(self, group: Iterable[ProcessHooks]) -> None:
         """Record that processes were removed from supervisord, which ends their runs."""
-        namespecs = [hooks.namespec for hooks in group]
+        namespecs = []
+        for hooks in group:
+            namespecs.append(hooks.namespec)
+            self.families.stop_workers(hooks)
         self.tracker.remove(namespecs, self._caller())
         for namespec in namespecs:
             self._check_gone(namespec)
@@ -472,8 +436,17 @@ class RunControl:
             if is_sequenced and is_job(hooks.process.config):
                 self.tracker.cancel(hooks.namespec, command)
                 return Rejection.JOB
+            if is_sequenced and self._awaits_old_workers(hooks, command):
+                self.tracker.cancel(hooks.namespec, command)  # the master repeats the start
+                return Rejection.ALIVE
             return self.tracker.start_by_command(hooks.namespec, command)
         return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
+
+    def _awaits_old_workers(self, hooks: ProcessHooks, command: RunCommand) -> bool:
+        """Stop the workers that a launcher's next run replaces; return whether any is left."""
+        if self.tracker.is_new_command(hooks.namespec, command):
+            self.families.stop_workers(hooks)
+        return self.families.has_remainder(hooks.namespec)
 
     def fault(self, hooks: ProcessHooks, rejection: Rejection) -> RPCError:
         """Return Supervisor's fault for a rejected start."""
@@ -545,7 +518,7 @@ class RunControl:
             return self._autostart(hooks)
         if self.tracker.conditions.forbids_spawn(namespec):
             return False  # Supervisor tries again in each iteration of its loop
-        if self.tracker.instruction(namespec).has_checks and self._has_remainder(namespec):
+        if self.tracker.instruction(namespec).has_checks and self.families.has_remainder(namespec):
             return False  # old workers could hold the port, or pass the new process's checks
         may_continue = self.tracker.respawn(namespec)
         self._check_gone(namespec)
@@ -588,18 +561,41 @@ class RunControl:
         checks = {name: checks_of(process.config) for name, process in processes.items()}
         self.tracker.load_checks(group_name, checks)
 
-    def open_notify_socket(self, hooks: ProcessHooks) -> None:
-        """Create the notify socket for a process that is about to be spawned, if it needs one."""
+    def prepare_checks(self, hooks: ProcessHooks) -> None:
+        """Prepare to hear from a process that is about to be spawned, if its checks need that."""
+        if not hooks.process.pid:
+            self._await_ready_line(hooks)
+            self._open_notify_socket(hooks)
+
+    def _record_check(self, namespec: str, outcome: CheckOutcome) -> None:
+        if (run := self.tracker.run(namespec)) is not None:
+            self.tracker.health.record_check(namespec, run.execution_id, outcome)
+
+    def _await_ready_line(self, hooks: ProcessHooks) -> None:
+        namespec = hooks.namespec
+        conditions = self.tracker.conditions
+
+        def wanted() -> str:
+            text = awaited_text(conditions.instruction(namespec), conditions.checks_of(namespec))
+            return with_process_num(text, process_num_of(hooks.process.config))
+
+        def on_found() -> None:
+            if wanted() == text:  # an update may have changed the check since
+                self._record_check(namespec, CheckOutcome.PASSED)
+
+        text = wanted()
+        hooks.ready_line = ReadyLine(self._guard, text, on_found) if text else None
+
+    def _open_notify_socket(self, hooks: ProcessHooks) -> None:
         namespec = hooks.namespec
         instruction = self.tracker.instruction(namespec)
-        if hooks.process.pid or not (instruction.awaits_notify or instruction.watchdog_s):
+        if not (instruction.awaits_notify or instruction.watchdog_s):
             return
 
         def on_readiness(is_ready: bool) -> None:
-            run = self.tracker.run(namespec)
-            if run is not None and self.tracker.instruction(namespec).awaits_notify:
+            if self.tracker.instruction(namespec).awaits_notify:
                 outcome = CheckOutcome.PASSED if is_ready else CheckOutcome.WITHDRAWN
-                self.tracker.health.record_check(namespec, run.execution_id, outcome)
+                self._record_check(namespec, outcome)
 
         hooks.notify = NotifySocket(
             self._guard,
@@ -637,7 +633,7 @@ class RunControl:
         ):
             return self.tracker.health.restart_delay_s(hooks.namespec, execution)
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
-        self._record_family(hooks, is_unhealthy=True)
+        self.families.record(hooks, is_unhealthy=True)
         with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, run.health_reason)):
             hooks.process.stop()
         return None
@@ -657,8 +653,8 @@ class RunControl:
         return True
 
     def _respawn_unhealthy(self) -> None:
-        for hooks in [each for each in self._families if not each.process.pid]:
-            del self._families[hooks]
+        for hooks in [each for each in self.families.stopping if not each.process.pid]:
+            del self.families.stopping[hooks]
             namespec = hooks.namespec
             if self.tracker.health.is_restarting(namespec) and self.tracker.respawn(namespec):
                 hooks.causes.is_counted_restart = True
@@ -703,102 +699,26 @@ class RunControl:
         return restarts
 
     def _observe_stop(self, hooks: ProcessHooks, state: int) -> None:
-        if state == ProcessStates.STOPPING and self._must_not_overlap(hooks.namespec):
-            self._record_family(hooks)
+        if state == ProcessStates.STOPPING:
+            self.families.observe_stop(hooks)
         elif state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
             self._check_gone(hooks.namespec)
 
     def _check_gone(self, namespec: str) -> None:
         """Record that a program has no process left, unless its process group still has members."""
-        if not self._has_remainder(namespec):
+        if not self.families.has_remainder(namespec):
             self.tracker.gone(namespec)
 
-    # --- process groups --------------------------------------------------------------------
-
-    def defers_exit(
-        self, hooks: ProcessHooks, pid: int, status: int, finish: Callable[[], object]
-    ) -> bool:
-        """Stop the descendants that must end with a main process, which has just exited.
-
-        They are killed after `stopwaitsecs`. During a stop, the process stays STOPPING until then,
-        so that everything that waits for the stop also waits for them.
-
-        Args:
-            status: the wait status of the main process.
-
-        Returns:
-            whether `finish` is called later, from here.
-        """
-        instruction = self.tracker.instruction(hooks.namespec)
-        may_end = may_end_descendants(instruction, self.tracker.run(hooks.namespec))
-        if not may_end and hooks not in self._families:
-            return False
-
-        main_exit = _main_exit(hooks, status)
-        descendants = self._families.get(hooks) or self._descendants_of(hooks, pid)
-        if not descendants.stop(main_exit):
-            return False
-
-        wait_s = hooks.process.config.stopwaitsecs
-        if main_exit is MainExit.STOPPED:
-            remainder = _Remainder(hooks.namespec, descendants, hooks.stopped_s + wait_s, finish)
-        else:
-            remainder = _Remainder(hooks.namespec, descendants, time.monotonic() + wait_s)
-        self._await_remainder(remainder)
-        return remainder.finish is not None
-
-    def _descendants_of(self, hooks: ProcessHooks, pid: int) -> Descendants:
-        main = hooks.pid_entry(pid, self.tracker.run(hooks.namespec))
-        return Descendants(main, self.tracker.instruction(hooks.namespec), self._scan)
-
-    def _scan(self) -> ProcessTree:
-        self._tree = self._tree or ProcessTree()
-        return self._tree
-
-    def _await_remainder(self, remainder: _Remainder) -> None:
-        self._remainders.append(remainder)
-        if len(self._remainders) == 1:
-            self._schedule_poll()
-
-    def _must_not_overlap(self, namespec: str) -> bool:
-        return must_not_overlap(self.tracker.instruction(namespec), self.tracker.run(namespec))
-
-    def _record_family(self, hooks: ProcessHooks, *, is_unhealthy: bool = False) -> None:
-        """Find a process's descendants before it is stopped, while it is still their ancestor."""
-        self._families[hooks] = self._descendants_of(hooks, hooks.process.pid)
-        hooks.descendants = self._families[hooks].record(is_unhealthy=is_unhealthy)
-
-    def _has_remainder(self, namespec: str) -> bool:
-        return any(remainder.namespec == namespec for remainder in self._remainders)
-
-    def _kill(self, remainder: _Remainder) -> None:
-        self._guard.log("warn", f"killing the remaining processes of {remainder.namespec}")
-        remainder.descendants.kill()
-        remainder.kill_s = time.monotonic() + KILL_REPEAT_S
-
-    def _poll_remainders(self) -> None:
-        for remainder in list(self._remainders):
-            if remainder.descendants.are_running():
-                if time.monotonic() >= remainder.kill_s:
-                    self._kill(remainder)
-                continue
-            self._remainders.remove(remainder)
-            if remainder.finish is not None:
-                remainder.finish()
-            elif not self._has_process(remainder.namespec):
-                self._check_gone(remainder.namespec)
-        self._schedule_poll()  # also after the last one, because `autorestart` may wait for it
+    def _on_remainder_ended(self, namespec: str) -> None:
+        process = self._process(namespec)
+        if process is None or not process.pid:
+            self._check_gone(namespec)
 
     def _process(self, namespec: str) -> Subprocess | None:
         group_name, _, name = namespec.partition(":")
         group = self._supervisord.process_groups.get(group_name)
         return group.processes.get(name) if group is not None else None
 
-    def _has_process(self, namespec: str) -> bool:
-        process = self._process(namespec)
-        return process is not None and bool(process.pid)
-
-    def _schedule_poll(self) -> None:
-        self._next_poll_s = time.monotonic() + GROUP_POLL_S
+    def _wake_in(self, delay_s: float) -> None:
         if self._wakeups is not None:
-            self._wakeups.at(time.time() + GROUP_POLL_S)
+            self._wakeups.at(time.time() + delay_s)

@@ -15,6 +15,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES
 
 from supvisors.plugin.control.failover_start import FailoverStart
+from supvisors.plugin.control.needed_agent import NeededAgent
 from supvisors.plugin.control.process_hooks import find_hooks, hooks_of
 from supvisors.plugin.control.run_control import RunControl
 from supvisors.plugin.guard import Guard
@@ -39,20 +40,24 @@ def _check_single_starts(guard: Guard, runs: RunControl, calls: PendingCalls) ->
     only_resumes_schedule = guard.wrap(policy.only_resumes_schedule, False)
     was_started_too_early = guard.wrap(policy.was_started_too_early, False)
     is_placed_by_master = guard.wrap(policy.is_placed_by_master, False)
+    agent = NeededAgent(guard)
 
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
     def startProcess(self: SupervisorNamespaceRPCInterface, name: str, wait: bool = True) -> object:  # noqa: N802
         hooks = find(self.supervisord, name)
         if hooks is None or hooks.is_started_by_agent:
             return start_one(self, name, wait)
-        if skips_unscheduled_job(hooks):
+        if skips_unscheduled_job(hooks) or agent.takes_start(hooks):
             return True
 
         def start_here() -> object:
             with runs.starting(hooks):
                 return start_one(self, name, wait)
 
-        start = FailoverStart(runs, calls, hooks, start_here, wait=bool(wait))
+        def start_agent() -> bool:
+            return agent.start_for(self.supervisord, hooks.namespec)
+
+        start = FailoverStart(runs, calls, hooks, start_here, start_agent, wait=bool(wait))
         if only_resumes_schedule(hooks.namespec):
             return start.resume_schedule()
         if was_started_too_early(hooks.namespec):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
@@ -52,6 +52,7 @@ class Suspension:
         self._directory = directory
         #: The PID of every program that has one, because new rules can make any of them guarded.
         self._pids: dict[ProcessHooks, int] = {}
+        self._background: Mapping[int, str] = {}
         self._doomed: set[int] = set()
         self._shutdown_s = 0
         self._is_changed = True
@@ -84,8 +85,16 @@ class Suspension:
             self._doomed.add(pid)
             self._log("warn", f"killing {hooks.namespec}, because it is stopped while suspended")
 
-    def poll(self) -> None:
-        """Pass the changes of this loop iteration on to the guard."""
+    def poll(self, background: Mapping[int, str]) -> None:
+        """Pass the changes of this loop iteration on to the guard.
+
+        Args:
+            background: see `Families.background_groups`.
+        """
+        if background != self._background:
+            self._background = background
+            self._is_changed = True
+
         if self._tracker.conditions.leaving == "shutdown" and not self._shutdown_s:
             fenced = {*self._guarded(), *filter(self._is_stopped_without_permit, self._pids)}
             stops_s = sorted(each.process.config.stopwaitsecs for each in fenced)
@@ -124,6 +133,10 @@ class Suspension:
             # It removes the address at this signal, which SIGSTOP would leave for three seconds.
             holds_address = kind_of(hooks.process.config) is ProgramKind.FLOATING_ADDRESS
             programs.append((pid, signal.SIGTSTP if holds_address else signal.SIGSTOP))
+
+        for group, namespec in self._background.items():
+            if self._tracker.instruction(namespec).suspends:
+                programs.append((group, signal.SIGSTOP))
 
         return {
             "programs": programs,

@@ -11,8 +11,12 @@ requested by the agent, which gets its own caller ID.
 from __future__ import annotations
 
 import functools
+import os
 import platform
-from collections.abc import Callable
+import socket
+import struct
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from supervisor.http import supervisor_af_unix_http_server
@@ -49,6 +53,40 @@ def caller() -> int | None:
     """Return the connection number of the current caller, or None without one."""
     # Medusa, Supervisor's HTTP library, uses one counter for the connections of all servers.
     return _requests[-1].channel.channel_number if _requests else None
+
+
+def caller_among(pids: Iterable[int]) -> int:
+    """Return the one of some local processes that has sent the current request, or 0."""
+    with suppress(OSError, IndexError):
+        channel = _requests[-1].channel
+        if channel.socket.family == socket.AF_UNIX:
+            credentials = channel.socket.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+            peer: int = struct.unpack("3i", credentials)[0]
+            return peer if peer in pids else 0
+
+        ports = channel.socket.getpeername()[1], channel.socket.getsockname()[1]
+        link = _socket_link(channel.channel_number, *ports)
+        return next((pid for pid in pids if link and link in _open_files(pid)), 0)
+    return 0
+
+
+@functools.lru_cache(maxsize=1)
+def _socket_link(_connection: int, client_port: int, server_port: int) -> str:
+    """Return how /proc/PID/fd shows the client's end of a TCP connection, or '' if it is remote."""
+    with open("/proc/net/tcp") as table:
+        for _, local, remote, *rest in map(str.split, table):
+            if local.endswith(f":{client_port:04X}") and remote.endswith(f":{server_port:04X}"):
+                return f"socket:[{rest[6]}]"
+    return ""
+
+
+def _open_files(pid: int) -> set[str]:
+    links = set()
+    with suppress(OSError):
+        for name in os.listdir(f"/proc/{pid}/fd"):
+            with suppress(OSError):
+                links.add(os.readlink(f"/proc/{pid}/fd/{name}"))
+    return links
 
 
 def caller_name() -> str:

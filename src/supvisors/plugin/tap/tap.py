@@ -284,7 +284,7 @@ class Tap:
         hooks = self._hook(process)
         if not (self._admit_spawn(process) and self._runs.admit_spawn(hooks)):
             return False
-        self._runs.open_notify_socket(hooks)
+        self._runs.prepare_checks(hooks)
         return True
 
     def _hook(self, process: Subprocess) -> ProcessHooks:
@@ -295,7 +295,7 @@ class Tap:
                 self._guard,
                 self._may_spawn,
                 self._flush_starting,
-                self._runs.defers_exit,
+                self._runs.families.defers_exit,
                 self._tracker.instruction,
                 self._runs.arm_fence_guard,
             )

@@ -56,6 +56,16 @@ def checked_target(instruction: Instruction, checks: LoadedChecks) -> str:
     return next((each[kind] for each in found for kind in ("tcp", "http") if kind in each), "")
 
 
+def awaited_text(instruction: Instruction, checks: LoadedChecks) -> str:
+    """Return the text of a program's `log` check, or ''."""
+    if instruction.readiness == UNNAMED_CHECK:
+        value, _ = checks.section.options["readiness"]  # `values` would join repeated spaces
+        return _attributes(value).get("log", "")
+
+    kind, _, target = instruction.readiness.partition(" ")
+    return target if kind == "log" else ""
+
+
 def _attributes(value: str) -> dict[str, str]:
     try:
         words = check_arguments(value)

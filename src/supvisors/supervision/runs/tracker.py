@@ -142,9 +142,9 @@ class RunTracker:
     def start_by_command(self, namespec: str, command: RunCommand) -> Rejection | None:
         """Record a start that the master commands; return why it is rejected, or None."""
         program = self.programs.add(namespec)
-        is_new = command.run_id > program.highest_run_id
+        is_new = self.is_new_command(namespec, command)
         self.cancel(namespec, command)
-        if command.incarnation != self.incarnation or not is_new:
+        if not is_new:
             return Rejection.STALE
         if rejection := self.conditions.obstacle(program):
             return rejection
@@ -351,9 +351,13 @@ class RunTracker:
     def cancel(self, namespec: str, command: RunCommand) -> None:
         """Mark the command's run ID as used, so that a late start with that ID is rejected."""
         self._observe(command.generation)
-        program = self.programs.get(namespec)
-        if command.incarnation == self.incarnation and command.run_id > program.highest_run_id:
-            self.programs.put(ProgramReport(namespec, command.run_id, program.run))
+        if self.is_new_command(namespec, command):
+            self.programs.put(ProgramReport(namespec, command.run_id, self.run(namespec)))
+
+    def is_new_command(self, namespec: str, command: RunCommand) -> bool:
+        """Return whether a command is meant for this supervisord, and its run ID is unused."""
+        is_unused = command.run_id > self.programs.get(namespec).highest_run_id
+        return command.incarnation == self.incarnation and is_unused
 
     def is_last_run(self, namespec: str, command: RunCommand) -> bool:
         """Return whether a start or stop command has the ID of the program's latest execution."""

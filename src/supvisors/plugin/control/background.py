@@ -1,0 +1,162 @@
+"""The processes that may go on after the main process of their program has exited.
+
+These are the workers of a launcher, and the script with which a program restarts itself. They run
+until the program is stopped or moved.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final
+
+from supvisors.domain.notice import Notice
+from supvisors.domain.runs import Instruction
+from supvisors.supervision.fence_guard import now_s
+from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
+from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.process_tree import ProcessStat, ProcessTree, read_proc
+
+#: A launcher's workers inherit this variable, which identifies them after they have detached.
+LAUNCH_VARIABLE: Final = "SUPVISORS_LAUNCH"
+#: The kernel rounds the start time of a process down to a clock tick.
+_TICK_NS: Final = boot_ns(1)
+
+
+def is_launcher(instruction: Instruction) -> bool:
+    """Return whether even a daemon that a program starts is part of it.
+
+    An init job or a command such as `restore` may start a service of the host instead.
+    """
+    return instruction.is_one_shot and instruction.is_sequenced and not instruction.is_init_job
+
+
+def launch_id(supervisord_pid: int, main_pid: int) -> str:
+    """Return the value of `LAUNCH_VARIABLE` for a process of a launcher."""
+    return f"{supervisord_pid}.{main_pid}"
+
+
+class Background:
+    """What one main process has left running. No method blocks or raises `OSError`.
+
+    Args:
+        scan: see `Descendants`.
+        assigned_to: that field of the program's instruction, when it was last seen.
+        launched_ns: when a launcher was spawned, on the clock of `boot_ns`; otherwise 0.
+
+    Attributes:
+        suspects: daemons that a launcher may have started, but that have lost its variable.
+        groups: the IDs of the process groups, as of the last search.
+    """
+
+    def __init__(
+        self,
+        main: PidEntry,
+        scan: Callable[[], ProcessTree],
+        assigned_to: str,
+        *,
+        is_script: bool = False,
+        launched_ns: int = 0,
+    ) -> None:
+        self.main = main
+        self.is_script = is_script
+        self.suspects: list[ProcessStat] = []
+        self.groups = {main.pid}
+        self._scan = scan
+        self._assigned_to = assigned_to
+        self._launched_ns = launched_ns
+        self._seen_ns = launched_ns
+        self._processes = ProcessGroup(main.pid, main.descendants)
+
+    def search(self, pipes: Iterable[int] = ()) -> list[ProcessStat]:
+        """Find the processes again, and return them."""
+        if not (pipes or self._launched_ns or self._processes.exists()):
+            return []
+
+        with suppress(OSError):  # without /proc, the group itself can still be signalled
+            tree = self._scan()
+            found = self._processes.add_descendants(tree, tuple(pipes), self._daemons(tree))
+            self.groups = {each.group_id for each in found} - {os.getpgrp()}
+            self.suspects = [each for each in self.suspects if not self._includes(each, found)]
+            return found
+        return []
+
+    def has_moved(self, assigned_to: str) -> bool:
+        """Return whether the program has been given to another host since the last call.
+
+        A member may hear of a move to this host only after the program has run here.
+        """
+        before, self._assigned_to = self._assigned_to, assigned_to
+        return assigned_to not in ("", before)
+
+    def follow(self) -> bool:
+        """Return whether a process is left. A daemon may have taken the place of the last one."""
+        if not self.are_running():
+            self.search()
+        self._seen_ns = int(now_s() * 1e9)
+        self.suspects = list(filter(is_alive, self.suspects))
+        return self.are_running() or bool(self.suspects)
+
+    def spare(self, script: Iterable[ProcessStat]) -> None:
+        self._processes.spare(script)
+
+    def stop(self) -> None:
+        self._processes.stop(self.main.stopsignal)
+
+    def kill(self) -> None:
+        self.search()
+        self._processes.send(signal.SIGKILL)
+
+    def are_running(self) -> bool:
+        return self._processes.has_members()
+
+    def _daemons(self, tree: ProcessTree) -> list[int]:
+        """Return the launcher's daemons, and remember the processes that may be others."""
+        if not self._launched_ns:
+            return []
+
+        variable = f"{LAUNCH_VARIABLE}={launch_id(os.getpid(), self.main.pid)}".encode()
+        daemons = []
+        for orphan in tree.orphans():
+            age_ns = boot_ns(orphan.started) + _TICK_NS
+            if age_ns < self._launched_ns:
+                continue
+            environment = read_proc(orphan.pid, "environ")
+            if variable in environment.split(b"\0"):
+                daemons.append(orphan.pid)
+            elif age_ns >= self._seen_ns and _may_be_ours(orphan, environment):
+                self.suspects += [] if self._includes(orphan, self.suspects) else [orphan]
+        return daemons
+
+    @staticmethod
+    def _includes(process: ProcessStat, processes: Iterable[ProcessStat]) -> bool:
+        return any(each.pid == process.pid for each in processes)
+
+
+def _may_be_ours(orphan: ProcessStat, environment: bytes) -> bool:
+    """Return whether a daemon comes neither from another program nor from another service.
+
+    Redis and nginx overwrite their environment with their title, and `sudo` clears it.
+    """
+    if orphan.parent != 1 or b"SUPERVISOR_PROCESS_NAME=" in environment:
+        return False
+    return read_proc(orphan.pid, "cgroup") == read_proc(os.getpid(), "cgroup")
+
+
+def is_alive(process: ProcessStat) -> bool:
+    """Return whether a process still runs, and its PID has not been reused."""
+    return start_time(process.pid) == process.started
+
+
+def left_behind(namespec: str, suspect: ProcessStat) -> Notice:
+    """Return the warning about a suspect whose program has been stopped or moved."""
+    return Notice(
+        "daemon_left_behind",
+        f"process {suspect.pid} still runs, and may be a daemon of {namespec}, which has been "
+        "stopped or moved",
+        f"examine it with 'ps -f {suspect.pid}' and stop it, and give the daemon a program of its "
+        "own in which it stays in the foreground",
+        str(suspect.pid),
+    )
