@@ -26,14 +26,14 @@ from tests.support.live.health_checks import (
     frozen,
     running_shop,
 )
-from tests.support.messages import phrase
 from tests.support.ports import free_port
 from tests.support.runner.requirements import find_program
 
 pytestmark = pytest.mark.slow
 long = pytest.mark.long("live-long")
 
-DEVICE_LOG: Final = "stdout_logfile = /dev/null\nstdout_logfile_maxbytes = 0"
+SAYS_UP: Final = "command = sh -c 'echo up 0; exec sleep 1000'"
+DEVICE_LOG: Final = "stdout_logfile = /dev/full\nstdout_logfile_maxbytes = 0"
 
 
 @pytest.fixture(scope="module")
@@ -55,8 +55,8 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
             'echo " ready"; seq 999; exec sleep 1000\'\ndirectory = %(here)s\n'
             "stdout_logfile = %(here)s/log.out\nstdout_logfile_maxbytes = 1KB",
         ),
-        "device": ('<readiness log="up"/>', f"{SLEEP}\n{DEVICE_LOG}"),
-        "unlogged": ('<readiness log="up"/>', f"{SLEEP}\nstdout_logfile = NONE"),
+        "device": ('<readiness log="up"/>', f"{SAYS_UP}\n{DEVICE_LOG}"),
+        "unlogged": ('<readiness log="up %(process_num)d"/>', f"{SAYS_UP}\nstdout_logfile = NONE"),
         "notify": ('<readiness notify="true"/><liveness watchdog="3"/>', notifier),
         "trigger": ('<liveness watchdog="3600"/>', f"{SLEEP}\nuser = {_other_user()}"),
         "memory": (
@@ -162,14 +162,10 @@ def test_log_check_finds_rotated_output_but_not_that_of_an_earlier_process(shop:
     shop.stop("log")
 
 
-def test_log_check_names_the_cause_and_the_fix_if_stdout_is_unreadable(shop: Shop) -> None:
+def test_log_check_needs_neither_a_log_file_nor_room_on_its_disk(shop: Shop) -> None:
     shop.start("device", "unlogged")
-    hint = "Hint: set stdout_logfile to a regular file"
-    shop.wait("device", "WAITING", f"stdout cannot be read: /dev/null: not a regular file. {hint}")
-    assert phrase("not found", "agent/checks/monitor.py") not in shop.health("device")[-1]["reason"]
-    shop.wait("unlogged", "WAITING", f"stdout cannot be read: no log file. {hint}")
-    wait_for(lambda: "shop:device is not checked" in shop.warnings(), every_s=0.1)
-    assert "shop:unlogged" not in shop.warnings()  # its text may be meant for stderr
+    shop.wait("device", "READY")
+    shop.wait("unlogged", "READY")
     shop.stop("device", "unlogged")
 
 

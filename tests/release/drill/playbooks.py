@@ -35,7 +35,7 @@ SHOP_NETWORK = "192.0.2"
 SERVICES = {"floating_address", "redis", "web", "worker"}
 #: How long the drill watches for a late start or move after each play.
 QUIET_S = 3.0
-ROW = "{:<36} {:<18} {:>7}  {}"
+ROW = "{:<36} {:<24} {:>7}  {}"
 
 
 class Drill:
@@ -59,6 +59,9 @@ class Drill:
         self._order = [self._home, *standbys]
         self._manage_running_shop()
 
+        # The module stops each line of `supervisorctl status`, and so the agents too.
+        self._play("stopped", "started", starts=SERVICES, target="all")
+
         # A standby's start now comes first, and waits in vain for the host that stopped the shop.
         if self._batch_size == 1:
             self._order = [*standbys, self._home]
@@ -74,11 +77,11 @@ class Drill:
         # As under plain Supervisor, Redis ignores SIGHUP, gunicorn reloads, and the worker dies.
         self._play("signalled", starts={"worker"})
 
-    def _play(self, *states: str, starts: set[str]) -> None:
+    def _play(self, *states: str, starts: set[str], target: str = "shop:") -> None:
         """Apply the states on every host, and check that exactly the programs in `starts` start."""
         before = self._starts()
         begin_s = time.monotonic()
-        self._run_ansible(states)
+        self._run_ansible(states, target)
         duration = f"{time.monotonic() - begin_s:.0f} s"
 
         is_stopped = states[-1] == "stopped"
@@ -88,7 +91,10 @@ class Drill:
 
         started = self._starts() - before
         summary = ", ".join(f"{name} {count}" for (_, name), count in sorted(started.items()))
-        print(ROW.format(self._title(), " + ".join(states), duration, summary), flush=True)
+        print(
+            ROW.format(self._title(), f"{' + '.join(states)} {target}", duration, summary),
+            flush=True,
+        )
         expected = {(self._home, name) for name in starts}
         assert set(started) == expected, f"started {sorted(started)} instead of {sorted(expected)}"
 
@@ -102,9 +108,10 @@ class Drill:
         else:
             assert self._order_from_shop() == self._home, "the shop has stopped responding"
 
-    def _run_ansible(self, states: Sequence[str]) -> None:
+    def _run_ansible(self, states: Sequence[str], target: str) -> None:
         """Run the playbook from the client's network, over ssh."""
-        variables = {"order": self._order, "batch_size": self._batch_size, "states": states}
+        variables = {"order": self._order, "batch_size": self._batch_size}
+        variables |= {"states": states, "target": target}
         done = subprocess.run(
             [
                 *("ip", "netns", "exec", self._net.space(CLIENT)),

@@ -1,4 +1,4 @@
-# `make drill-ansible` runs this playbook, and passes `order`, `batch_size` and `states`.
+# `make drill-ansible` runs this playbook, and passes `order`, `batch_size`, `target` and `states`.
 - name: Manage the shop as under plain Supervisor
   hosts: "{{ order }}"
   serial: "{{ batch_size }}"
@@ -6,7 +6,7 @@
   tasks:
     - name: Bring the group into each state
       community.general.supervisorctl:
-        name: "shop:"
+        name: "{{ target }}"
         state: "{{ item }}"
         signal: "{{ 'HUP' if item == 'signalled' else omit }}"
       loop: "{{ states }}"

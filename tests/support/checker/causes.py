@@ -296,6 +296,14 @@ class Causes:
         if is_crashed_server or (run.ending is Ending.COMPLETED and slot.section.is_exit_final):
             yield self._cause(Kind.REPLACEMENT, boot_s, run)
 
+            # Only supervisord may have died, and its successor has adopted the other programs.
+            faults = self._cluster.timeline.faults(FaultKind.ORPHANED, run.host)
+            adopted_s = min(
+                (each.end_s for each in faults if each.end_s >= run.end_s), default=NEVER
+            )
+            if adopted_s < boot_s:
+                yield self._cause(Kind.REPLACEMENT, adopted_s, run)
+
     def _new_release(self, run: Run) -> Iterator[Cause]:
         """Yield a cause if a deployment has changed a completed job or a failed program."""
         history = self._cluster.history

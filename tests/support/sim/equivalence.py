@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.reconciler.model import SlotOutcome
+from supvisors.core.reconciler.move_after import has_waited
 from tests.support.sim.host import Agent
 from tests.support.sim.invariant import InvariantError
 
@@ -26,7 +27,7 @@ def check_equivalence(agent: Agent) -> None:
         differences = [
             f"{_summary(incremental)} instead of {_summary(plain)}"
             for incremental, plain in zip(kept, result.outcomes, strict=True)
-            if _summary(incremental) != _summary(plain)
+            if (_summary(incremental) != _summary(plain) and _has_same_wait(incremental, plain))
             or (control_loop.may_act and incremental.slot.assignment != plain.slot.assignment)
         ]
         if result.record != application.record:
@@ -34,6 +35,15 @@ def check_equivalence(agent: Agent) -> None:
         if differences:
             detail = f"{agent.host.address} has {'; '.join(differences)}"
             raise InvariantError("the incremental result equals a full evaluation", detail)
+
+
+def _has_same_wait(first: SlotOutcome, second: SlotOutcome) -> bool:
+    """Return whether two outcomes agree on whether `move_after` has passed.
+
+    A follower only estimates the failing time until the master's entry arrives. The master's own
+    assignments are compared in full.
+    """
+    return has_waited(first.slot) == has_waited(second.slot)
 
 
 def _summary(outcome: SlotOutcome) -> tuple[str, str, str, str, tuple[str, ...]]:

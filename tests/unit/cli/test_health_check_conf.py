@@ -40,12 +40,10 @@ SECTION = "[supvisors_check:ping]\n"
             marks=pytest.mark.needs("root"),
         ),
         (EXEC, f"{SECTION}command = true\ntimeout = 3", "", "timeout: this unknown option"),
-        (LOG, "stdout_logfile = NONE\nstderr_logfile = NONE", "db:db0 has no log file", ""),
-        (LOG, "stdout_logfile = /dev/stdout\nredirect_stderr = true", "has no log file", ""),
-        (LOG, "stdout_logfile = NONE", "", ""),
+        (LOG, "stdout_logfile = NONE\nstderr_logfile = NONE", "", ""),
     ],
 )
-def test_check_without_its_command_or_log_file_is_one_error(
+def test_check_without_its_command_is_one_error(
     tmp_path: Path, check: str, lines: str, error: str, warning: str
 ) -> None:
     text = f'<root><application name="db">\n<program pattern="db">{check}</program>'

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import platform
 from pathlib import Path
 
 import pytest
+from supervisor.options import ServerOptions
 
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.health_checks import section_check_errors
 from supvisors.cli.setup.rule_options import ignored_option_warnings
+from supvisors.cli.setup.supervisor_errors import as_problems
 from supvisors.config import ConfigError
 from supvisors.domain.model import ProcessState
 from supvisors.domain.process_info import ProcessInfo
@@ -196,6 +199,113 @@ def test_an_ignored_option_has_its_line_and_fix(
     assert_mentions(problem, *facts)
 
 
+@pytest.mark.parametrize(
+    ("text", "facts"),
+    [
+        ("[program:web]\ncommand = true\n failover = Together", ("shop.conf:3", "of command")),
+        ("[program:web]\ncommand = true\n\tschedule=0 2 * * *", ("shop.conf:3", "indent")),
+        (shop(web="\N{NO-BREAK SPACE}self_fence = auto"), ("shop.conf:7", "self_fence", "indent")),
+        (shop(web="directory = /\n  readiness = http://localhost"), ("shop.conf:8", "directory")),
+    ],
+)
+def test_an_indented_option_is_reported(text: str, facts: tuple[str, ...], tmp_path: Path) -> None:
+    (problem,) = ignored(tmp_path, text)
+    assert_mentions(problem, *facts)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        shop(web="  schedule=cosine\n  instances=3\n  --failover=together"),
+        shop(web='environment =\n  timezone="UTC",\n  timezone=UTC,\n  TIMEZONE=UTC'),
+        "[program:web]\ncommand = true\n  timezone=UTC",
+    ],
+)
+def test_an_argument_or_a_variable_on_its_own_line_is_no_option(text: str, tmp_path: Path) -> None:
+    assert not list(ignored_option_warnings(read(tmp_path, text)))
+
+
+@pytest.mark.parametrize(
+    ("option", "meant"),
+    [("hosts = a", "addresses"), ("cron = 0 2 * * *", "schedule"), ("depends_on = a", "requires")],
+)
+def test_an_everyday_name_is_only_a_warning(option: str, meant: str, tmp_path: Path) -> None:
+    reading = read(tmp_path, shop(web=option))
+    (warning,) = ignored_option_warnings(reading)
+    assert_mentions(warning, "shop.conf:7", f"meant {meant}")
+    assert ignored(tmp_path, shop(web=option)) == []
+    assert start_mode_of(reading.configs["shop:web"]) is StartMode.AUTOMATIC
+
+
+@pytest.mark.parametrize(
+    ("written", "plain"),
+    [
+        ("required = Yes\nwait_exit = OFF", "required = true\nwait_exit = false"),
+        ("memory_limit = 512mb", "memory_limit = 512MB"),
+        ("memory_limit = 2 Gb", "memory_limit = 2GB"),
+        ("memory_limit = 2048kb", "memory_limit = 2MB"),
+        ("self_fence = Auto\ninstances = One", "self_fence = auto\ninstances = one"),
+        ("starting_failure_strategy = stop", "starting_failure_strategy = STOP"),
+        ("readiness = Notify=Yes", "readiness = notify=true"),
+        ("environment = PORT=81\nliveness = tcp=%(ENV_PORT)s", "liveness = tcp=81"),
+        (
+            "environment = PORT=%(ENV_PORT)s%(process_num)02d\nliveness = tcp=%(ENV_PORT)s",
+            "liveness = tcp=90%(process_num)02d",
+        ),
+        ("readiness = log='%(numprocs)02d at 100%%'", "readiness = log='01 at 100%'"),
+        ("readiness = log=%(host_node_name)s", f"readiness = log={platform.node()}"),
+    ],
+)
+def test_values_are_spelt_and_expanded_as_in_supervisor(
+    written: str, plain: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PORT", "90")
+    expected = from_options(tmp_path, shop(web=plain)).digest
+    assert from_options(tmp_path, shop(web=written, failover="Spread")).digest == expected
+
+
+def test_the_environment_file_may_depend_on_the_sections_variables(tmp_path: Path) -> None:
+    options = "environment = SITE=a%(process_num)d\nenvironment_file = /etc/%(ENV_SITE)s.env"
+    variables = read(tmp_path, shop(web=options)).configs["shop:web"].environment
+    assert variables["SUPVISORS_ENVIRONMENT_FILES"] == "/etc/a0.env"
+
+
+@pytest.mark.parametrize(
+    ("content", "facts"),
+    [
+        (shop(web="# café").encode("latin-1"), ("shop.conf:7", "0xe9", "UTF-8")),
+        (shop().encode("utf-8-sig"), ("shop.conf:1", "begins with a byte order mark")),
+        (shop().encode("utf-16"), ("shop.conf:1", "UTF-16")),
+        (shop(web="startsecs = 5\n requires = a").encode(), ("shop.conf:7", "requires", "indent")),
+    ],
+)
+def test_a_file_that_supervisor_rejects_has_its_true_cause(
+    content: bytes, facts: tuple[str, ...], tmp_path: Path
+) -> None:
+    read(tmp_path, "")
+    (tmp_path / "shop.conf").write_bytes(content)
+    reading = supervisor_conf.read(str(tmp_path / "supervisord.conf"))
+    (problem,) = (each for error in reading.errors for each in as_problems(error, reading))
+    assert_mentions(problem, *facts)
+
+
+def test_a_reread_has_the_result_of_a_start(tmp_path: Path) -> None:
+    main = tmp_path / "supervisord.conf"
+    variables = 'environment = PATH="/opt/bin:%(ENV_PATH)s",SHOP_PORT=80\n'
+    text = BASE.format(user=0) + "[program:web]\ncommand = true %(ENV_SHOP_PORT)s"
+    main.write_text(text.replace("nodaemon", f"{variables}nodaemon"))
+    options = ServerOptions()
+    options.configfile = str(main)
+    options.process_config(do_usage=False)
+    first = options.process_group_configs
+    options.process_config(do_usage=False)
+    assert options.process_group_configs == first
+
+    main.write_text(text)
+    with pytest.raises(ValueError, match="ENV_SHOP_PORT"):
+        options.process_config(do_usage=False)
+
+
 def test_checks_need_no_failover(tmp_path: Path) -> None:
     text = "[program:web]\ncommand = true\nmemory_limit = 1GB\nliveness = tcp=80\n"
     assert ignored(tmp_path, text) == []
@@ -207,6 +317,7 @@ def test_checks_need_no_failover(tmp_path: Path) -> None:
     ("option", "fact"),
     [
         ("memory_limit = much", "MB or GB"),
+        ("memory_limit = 512", "MB or GB"),
         ("liveness = tcp=80 perod=2", "meant period"),
         ("liveness = http=localhost/?token=secret", "not an http"),
         ("readiness = exec=ping", "[supvisors_check:ping]"),
@@ -328,7 +439,7 @@ def test_a_schedule_beside_a_program_switches_it_off_unless_it_is_evidently_a_se
         "http=http://localhost/ header=Key:%(ENV_NOT_SET)s",
         "http=http://me:[%(ENV_WORD)s]@localhost/",
         'http="http://localhost/a %(ENV_WORD)s"',
-        'http=http://localhost/ Header="Authorization: Bearer %(ENV_WORD)s"',
+        'http=http://localhost/ Headers="Authorization: Bearer %(ENV_WORD)s"',
         "http=http://localhost/ header=Cookie: session=%(ENV_WORD)s",
         "http=http://localhost/ header=Authorization: %(ENV_WORD)s== %(ENV_WORD)s==",
         "tcp=1\nmemory_limit = 1GB\n  environment = PASSWORD=%(ENV_WORD)s",

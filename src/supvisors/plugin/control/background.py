@@ -158,5 +158,5 @@ def left_behind(namespec: str, suspect: ProcessStat) -> Notice:
         "stopped or moved",
         f"examine it with 'ps -f {suspect.pid}' and stop it, and give the daemon a program of its "
         "own in which it stays in the foreground",
-        str(suspect.pid),
+        f"{namespec} {suspect.pid}",
     )
