@@ -76,7 +76,7 @@ def check_arguments(value: str) -> list[str]:
     """
     words = (f"http={word}" if _BARE_URL.match(word) else word for word in shlex.split(value))
     parts = (word.partition("=") for word in words)
-    return [name.lower() + sign + text for name, sign, text in parts]
+    return [(name.lower() if sign else name) + sign + text for name, sign, text in parts]
 
 
 def indented_options(option: str, value: str) -> Iterator[tuple[str, str]]:

@@ -159,7 +159,8 @@ class SupervisorActions:
         try:
             self._rpc.startProcess(hooks.namespec, False)
         except RPCError as error:
-            if error.code not in (Faults.NO_FILE, Faults.NOT_EXECUTABLE) or not hooks.is_stopped:
+            is_unusable = error.code in (Faults.NO_FILE, Faults.NOT_EXECUTABLE) and hooks.is_stopped
+            if not is_unusable or not self._tracker.instruction(hooks.namespec).is_managed:
                 raise
 
             # Event listeners expect BACKOFF and FATAL, as after `autostart`. Supervisor's retries

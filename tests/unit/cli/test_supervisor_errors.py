@@ -175,7 +175,8 @@ def test_a_file_that_is_not_utf_8_is_reported(tmp_path: Path) -> None:
     conf = tmp_path / "supervisord.conf"
     conf.write_bytes(b"[supervisord]\nidentifier = \xe9\n")
     (line,) = lines(conf)
-    assert line.endswith("Save the file as UTF-8.")
+    assert line.startswith(f"{conf}:2: ")
+    assert "Save the file as UTF-8" in line
 
 
 def test_a_plugin_import_failure_is_reported_as_a_configuration_error(tmp_path: Path) -> None:
