@@ -29,7 +29,9 @@ def report(directory: Path, seconds: int) -> None:
     ours = supvisors_host(directory / "ours-idle", PROGRAM)
     stock = stock_host(directory / "stock-idle", PROGRAM)
     port = free_port()
-    section = f"[supvisors]\nstate_dir = %(here)s/state\nhttp_port = {port}\n"
+    section = (
+        f"[supvisors]\nstate_dir = %(here)s/state\nhttp_port = {port}\nhttp_anonymous = watch\n"
+    )
     ours.conf.write_text(ours.conf.read_text().replace("[supvisors]\n", section))
     try:
         ours.start()

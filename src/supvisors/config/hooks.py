@@ -62,6 +62,7 @@ class HookSettings:
     Attributes:
         headers: name and value of each additional request header. The values may be secrets.
         rate: the maximum number of messages, and the length of the period in seconds.
+        retries: None for no limit; see `HookQueue`.
         environment: the variables of `environment_file`, which supervisord has read.
     """
 
@@ -80,7 +81,7 @@ class HookSettings:
     secret_file: str | None
     environment_file: str | None
     rate: tuple[int, int]
-    retries: int
+    retries: int | None
     timeout_s: int
     environment: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
 
@@ -294,8 +295,9 @@ HOOK_OPTIONS: Final = (
     Option(
         "retries",
         integer_kind(0, 10_000, 5),
-        5,
+        None,
         "How often to retry a failed delivery.",
+        default_text="[until it is delivered](hook-reference.md#delivery-guarantees)",
         details=(
             "The delays are 1, 2, 4 … seconds, up to 60, unless [the receiver asks for "
             "more](hook-reference.md#delivery-guarantees)."

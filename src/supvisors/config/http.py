@@ -97,7 +97,7 @@ _HOST = OptionKind(
 _NAMES = OptionKind(
     _read_host_names, "host names without scheme and port, separated by commas", "ops.example.org"
 )
-_ANONYMOUS = one_of({"watch": True, "none": False}, "none")
+_ANONYMOUS = one_of({"watch": True, "none": False}, "watch")
 
 HTTP_OPTIONS: Final = (
     Option(
@@ -159,10 +159,13 @@ HTTP_OPTIONS: Final = (
     Option(
         "http_anonymous",
         _ANONYMOUS,
-        True,
+        False,
         "Role of a loopback client without a token.",
-        default_text="watch",
-        details="With `none`, such a client needs a token too.",
+        default_text="none",
+        details=(
+            "With `watch`, every user of the host can read the cluster's state and history. So can "
+            "every client of a reverse proxy that adds no headers, unless `http_proxy` is set."
+        ),
     ),
     Option(
         "http_user",

@@ -83,7 +83,9 @@ def star(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Star]:
     with managed(directory, RULES, options, PROGRAMS, names=names) as hosts:
         http_port = free_port()
         port = free_port()
-        hosts.write("desk", names, f"{hosts.options}\nhttp_port = {http_port}")
+        hosts.write(
+            "desk", names, f"{hosts.options}\nhttp_port = {http_port}\nhttp_anonymous = watch"
+        )
         with hosts.by_name["desk"].conf.open("a") as conf:
             conf.write(SECTIONS.format(port=port))
         token, record = new_token("ann", Role.OPERATE, 0)

@@ -45,7 +45,9 @@ Send = Callable[[str, str, str], None]
 def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[LiveCluster, Host]]:
     with managed(tmp_path_factory.mktemp("one"), RULES, OPTIONS, PROGRAMS) as hosts:
         beta = Host(hosts.by_name["beta"])
-        hosts.write("beta", hosts.names, f"{hosts.options}\nhttp_port = {beta.port}")
+        hosts.write(
+            "beta", hosts.names, f"{hosts.options}\nhttp_port = {beta.port}\nhttp_anonymous = watch"
+        )
         hosts.start()
         beta.anonymous.wait_ready()
         wait_copies(hosts, WEB, hosts.names)

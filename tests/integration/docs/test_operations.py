@@ -86,7 +86,7 @@ def test_playbook_deploys_one_copy_of_the_example(tmp_path: Path) -> None:
 
 
 def test_playbook_enables_the_web_ui_with_sign_in() -> None:
-    assert f"http_port = {DEFAULT_PORT}\nhttp_anonymous = none\n" in TEXT
+    assert f"http_port = {DEFAULT_PORT}\n" in TEXT
 
 
 @pytest.mark.slow

@@ -10,10 +10,11 @@ import os
 import signal
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 import pytest
-from supervisor import pidproxy
+import supervisor
 
 from tests.integration.habits.site import LONG_STOP_S, Site, running_site
 from tests.support.live.harness import alive, wait_for, wait_program
@@ -124,7 +125,7 @@ def site(
     ]
     directory = tmp_path_factory.mktemp(request.param)
     (directory / "safe").touch(0o755)
-    (directory / "proxy.py").symlink_to(pidproxy.__file__)
+    (directory / "proxy.py").symlink_to(Path(supervisor.__file__).with_name("pidproxy.py"))
     is_plain = request.param == "plain"
     with running_site(directory, [*sections, OTHER_SECTIONS], FILES, is_plain=is_plain) as made:
         yield made

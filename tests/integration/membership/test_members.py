@@ -81,7 +81,9 @@ def shared_cluster(
         everybody = (*DIRECTORS, "desk", "far")
         with managed(directory, RULES, options, written, names=everybody) as hosts:
             port = free_port()
-            hosts.write("desk", everybody, f"{hosts.options}\nhttp_port = {port}")
+            hosts.write(
+                "desk", everybody, f"{hosts.options}\nhttp_port = {port}\nhttp_anonymous = watch"
+            )
             token, record = new_token("ann", Role.OPERATE, 0)
             TokenStore(str(directory / "desk/state")).add(record)
             hosts.start()

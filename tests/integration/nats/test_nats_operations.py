@@ -128,7 +128,7 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MeteredNatsClu
                 as_user(nats_servers, name),
                 f"cluster_name = {CLUSTER_NAME}",
                 f"cluster_ca = {authority.ca}",
-                f"http_port = {http[name].port}",
+                f"http_port = {http[name].port}\nhttp_anonymous = watch",
             ]
             hosts.write(name, NAMES, "\n".join(options))
         hosts.start()

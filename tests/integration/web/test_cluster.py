@@ -66,6 +66,7 @@ def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpClust
             hosts = {name: Host(supervisord) for name, supervisord in cluster.by_name.items()}
             for name, host in hosts.items():
                 own = f"http_port = {host.port}\nstatistics = {name != 'gamma'}"
+                own += "\nhttp_anonymous = watch"
                 cluster.write(name, cluster.names, f"{cluster.options}\n{own}")
             cluster.start()
             for host in hosts.values():

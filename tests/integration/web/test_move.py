@@ -29,7 +29,9 @@ def hosts(tmp_path: Path) -> Iterator[tuple[LiveCluster, Host, Host]]:
     with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=PROGRAMS) as both:
         servers = {name: Host(supervisord) for name, supervisord in both.by_name.items()}
         for name, host in servers.items():
-            both.write(name, both.names, f"{both.options}\nhttp_port = {host.port}")
+            both.write(
+                name, both.names, f"{both.options}\nhttp_port = {host.port}\nhttp_anonymous = watch"
+            )
         both.start()
         for host in servers.values():
             host.anonymous.wait_ready()

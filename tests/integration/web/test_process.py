@@ -112,6 +112,8 @@ def test_the_server_returns_no_stale_data_while_the_agent_is_down(host: Host) ->
                 answer = host.alice.get(path)
                 answer.assert_error(503, "agent")
                 assert answer.headers["retry-after"] == "1"
+        browser = host.anonymous.get("events", Accept="text/event-stream")
+        assert (browser.status, b'"why":"agent"' in browser.body) == (200, True)
         assert host.alice.get("/healthz").status == 200
         assert host.anonymous.call("OPTIONS", "/readyz").status == 503
         assert (host.alice.metric("agent_up"), host.alice.metric("is_master")) == (0, None)

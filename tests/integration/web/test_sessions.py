@@ -38,9 +38,16 @@ def test_sign_in_link_expires_after_a_minute_and_a_session_after_twelve_idle_hou
         asyncio.run(access.confirm(caller))
 
 
-def test_anonymous_access_is_denied_beyond_loopback() -> None:
+@pytest.mark.parametrize(
+    ("address", "options"), [("127.0.0.1", {}), ("192.0.2.1", {"http_anonymous": "watch"})]
+)
+def test_a_token_is_needed_by_default_and_beyond_loopback(
+    address: str, options: dict[str, str]
+) -> None:
+    settings = parse_http({"http_port": "8080", **options}, {}, lambda _: ("", None))
+    request = HTTPConnection({"type": "http", "headers": [], "client": (address, 1)})
     with pytest.raises(HttpError, match="valid token"):
-        asyncio.run(AccessControl(SETTINGS, None, Log()).identify(REQUEST, None))
+        asyncio.run(AccessControl(settings, None, Log()).identify(request, None))
 
 
 def test_a_full_expiring_dict_evicts_the_oldest_entry() -> None:

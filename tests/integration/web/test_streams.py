@@ -115,6 +115,8 @@ def test_the_cluster_summary_includes_intents(host: Host) -> None:
         ("events?state=DEAD", "FATAL"),
         ("events?since=soon", "90s"),
         ("events?format=xml", "ndjson"),
+        ("events?application=Radio", "Did you mean 'radio'?"),
+        ("history?application=radio,camera", "'radio' and 'camera'"),
         ("history?limit=0", "10000"),
     ],
 )

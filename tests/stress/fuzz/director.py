@@ -104,7 +104,11 @@ class Director(FuzzTarget):
         self._http = {name: Caller(free_port()) for name in DIRECTORS}
         for name, http in self._http.items():
             logs = "logfile = %(here)s/agent.log"
-            hosts.write(name, names, f"{hosts.options}\n{logs}\nhttp_port = {http.port}")
+            hosts.write(
+                name,
+                names,
+                f"{hosts.options}\n{logs}\nhttp_port = {http.port}\nhttp_anonymous = watch",
+            )
         own = dict(line.split(" = ") for line in options.splitlines())
         own["address_list"] = ", ".join(f"<{name}>{hosts.places[name]}" for name in names)
         self._settings, _ = parse_settings(

@@ -15,7 +15,7 @@ NAMES: Final = ("director", "desk", "far")
 
 def serve_http(hosts: LiveCluster, name: str) -> Caller:
     port = free_port()
-    hosts.write(name, NAMES, f"{hosts.options}\nhttp_port = {port}")
+    hosts.write(name, NAMES, f"{hosts.options}\nhttp_port = {port}\nhttp_anonymous = watch")
     token, record = new_token("ann", Role.WATCH, 0)
     TokenStore(str(hosts.directory / name / "state")).add(record)
     return Caller(port, token)

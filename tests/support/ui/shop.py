@@ -46,7 +46,9 @@ class Shop:
             self.http_host.caller("eve", Role.ADMIN),
         )
         cluster.write(
-            "gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.http_host.port}"
+            "gamma",
+            cluster.names,
+            f"{cluster.options}\nhttp_port = {self.http_host.port}\nhttp_anonymous = watch",
         )
         cluster.start()
         wait_for(lambda: "HTTP server ready" in self.http_host.log(), self.http_host.log)

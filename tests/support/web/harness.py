@@ -162,7 +162,8 @@ class Host:
         self.supervisord.write(
             sections,
             f"address_list = alpha\nevent_port = {self.supervisord.event_port}\n"
-            f"state_dir = %(here)s/state\nhttp_port = {self.port}\n{options}",
+            f"state_dir = %(here)s/state\nhttp_port = {self.port}\n"
+            f"http_anonymous = watch\n{options}",
         )
 
     def start(self) -> None:

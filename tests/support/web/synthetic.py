@@ -84,6 +84,7 @@ class SyntheticAgent:
         """Start the HTTP server, replacing the previous one."""
         self._http_server.close()
         options = {"http_port": str(self.caller.port), "state_dir": str(self.directory)}
+        options["http_anonymous"] = "watch"
         section = {"file": "", "options": options, "problems": {}}
         http_server = running(
             [sys.executable, "-m", "supvisors.web"],

@@ -11,7 +11,7 @@ from rich.text import Text
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
-from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.parsing import PATH, complete_from
 from supvisors.cli.remote.names import as_namespec, expand, namespec_of
 from supvisors.cli.remote.server import connect
@@ -39,6 +39,7 @@ from supvisors.cli.show.streaming import (
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
+from supvisors.config.mistyped_filters import unknown_names
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
 from supvisors.wire.sync.outputs import Event, Status
@@ -124,11 +125,10 @@ def events(
 
     # Only the configured event port is known to belong to the supervisord of the configuration.
     is_configured_port = not port and host == EVENT_HOST
-    if process:
-        process = [as_namespec(name) if ":" in name else name for name in process]
-        if is_configured_port:
-            with suppress(CommandError):  # the event port needs no configuration file
-                process = _with_namespecs(process, conf)
+    process = [as_namespec(name) if ":" in name else name for name in process]
+    if is_configured_port and (application or process or address):
+        with suppress(CommandError):  # the event port needs no configuration file
+            process = _checked_filters(application, process, address, conf)
 
     start = None if since is None else as_since(since)
     saved = None if cursor_file is None else _open_cursor_file(cursor_file, chosen)
@@ -165,11 +165,24 @@ def events(
     return _show_past_with_history(query, conf, about)
 
 
-def _with_namespecs(names: Sequence[str], conf: str | None) -> list[str]:
-    """Resolve the names of programs and processes, because the history mentions only namespecs."""
+def _checked_filters(
+    application: Sequence[str], process: Sequence[str], address: Sequence[str], conf: str | None
+) -> list[str]:
+    """Warn about the names that select nothing, and return the filter `process`.
+
+    Its names of programs and processes are resolved, because the history mentions only namespecs.
+    """
     agent = connect(conf)
-    named = (each for each in agent.get_all_process_info() if each["process_name"] in names)
-    return [*expand(agent, names), *map(namespec_of, named)]
+    infos = agent.get_all_process_info()
+    with suppress(CommandError):  # the warning below is about such a name
+        named = (each for each in infos if each["process_name"] in process)
+        process = [*expand(agent, process), *map(namespec_of, named)]
+
+    hosts = [each["address_name"] for each in agent.get_all_addresses_info()] if address else []
+    filters = {"application": application, "process": process, "address": address}
+    for each in unknown_names(filters, list(map(namespec_of, infos)), hosts):
+        print_notice(f"--{each.option} selects nothing at present, because {each.text}")
+    return list(process)
 
 
 def _parse_headers(headers: Sequence[str]) -> tuple[str, ...]:

@@ -107,7 +107,7 @@ def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: b
     """
     rules = RULES.format(database=", ".join([*names[1:], names[0]]), printer=names[0])
     (host.directory / "rules.xml").write_text(rules)
-    lines = [f"http_port = {host.http_port}"] if has_web_ui else []
+    lines = [f"http_port = {host.http_port}", "http_anonymous = watch"] if has_web_ui else []
     lines += [
         "rules_file = %(here)s/rules.xml",
         f"state_dir = %(here)s/{host.state_dir.name}",

@@ -54,7 +54,6 @@ def web_options(web: Web, written: Mapping[str, str], settings: Settings) -> dic
     options = {}
     if "http_port" not in written:
         options["http_port"] = str(_free_port(settings))
-        options["http_anonymous"] = written.get("http_anonymous", "none")
         options["http_user"] = written.get("http_user", "nobody")
     if web is Web.NETWORK and "http_certificate" not in written:
         host = settings.local.host

@@ -34,13 +34,15 @@ _PLAIN_OPTIONS: Final = frozenset(
 #: A generated password may contain a slash too, and may even begin with one. So the first
 #: directory of an absolute path must be in lower case, as all usual ones are. A word with `@` may
 #: be a login such as `user/password@database`.
-_PATH: Final = re.compile(r"(?:/[a-z][a-z\d_.-]*|~|\.\.?|%\(\w+\)s)(?:/[\w./%()+:-]*)")
+_PATH: Final = re.compile(r"(?:/[a-z][a-z\d_.-]*|~|\.\.?|%\(here\)s)(?:/[\w./%()+:-]*)")
 #: Any other relative path is recognised by its type of file.
 _FILE: Final = re.compile(r"[\w./+-]+\.(?:py|sh|jar|js|rb|php|conf|ini|json|toml|ya?ml)")
 #: An executable is a path too. A command that mistakenly begins with `KEY=value` does not match.
 _EXECUTABLE: Final = re.compile(r"[\w./%()+-]+")
 _VARIABLE: Final = re.compile(r"%\(\w+\)s")
-_URL_PATH: Final = re.compile(r"(?i)(?:http=)?(?:https?://[^/?#]*|%\(\w+\)s)([^?#]*)")
+_URL_PATH: Final = re.compile(r"(?i)(?:http=)?https?://[^/?#]*([^?#]*)")
+#: A variable may hold the start of a URL or a login, so what follows it may be a token.
+_UP_TO_VARIABLE: Final = re.compile(r"(.*?%\(ENV_\w+\)s).+")
 #: The arguments of a check that hold no secret. The others are its URL, `header` and `log`.
 _PUBLIC_ARGUMENT: Final = re.compile(r"(?!http=|header=|log=)[a-z_]+=[\w.:%()\[\]-]*")
 _HIDDEN: Final = "changes in a part that is not shown"
@@ -122,8 +124,8 @@ def _command_change(old: list[str], new: list[str]) -> str:
 
 def _differing(old: list[str], new: list[str], show: Callable[[str], str]) -> str:
     """Describe the words that only one value has. `show` returns '' for a word to hide."""
-    removed = [show(word) for word in old if word not in new]
-    added = [show(word) for word in new if word not in old]
+    removed = [_UP_TO_VARIABLE.sub(r"\1…", show(word)) for word in old if word not in new]
+    added = [_UP_TO_VARIABLE.sub(r"\1…", show(word)) for word in new if word not in old]
 
     before = " ".join(filter(None, removed))
     after = " ".join(filter(None, added))

@@ -19,6 +19,7 @@ import zmq
 
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, SummaryUpdate, as_json
 from supvisors.client.event_filter import LastHosts
+from supvisors.config.mistyped_filters import unknown_names
 from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.log import Log
 from supvisors.domain.model import Body
@@ -131,6 +132,18 @@ class Feed:
         if not any(map(after.place.includes, runs)):
             text = f"the message id '{after}' belongs to another cluster. Hint: omit the id"
             raise HttpError("BAD_REQUEST", text)
+
+    def check_names(self, selected: StreamFilter) -> None:
+        """Raise `HttpError` if a filter has a mistyped name, which would never match."""
+        filters = {
+            "application": selected.applications,
+            "process": selected.processes,
+            "address": selected.addresses,
+        }
+        for each in unknown_names(filters, self.cluster.processes, self.cluster.addresses):
+            if each.is_mistyped:
+                hint = f"repeat '{each.option}' for each name, without quotes"
+                raise HttpError("BAD_REQUEST", f"{each.text} Hint: {hint}")
 
     def check_joined(self) -> None:
         """Raise `HttpError` while the cluster state is stale."""

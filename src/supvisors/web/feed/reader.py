@@ -42,6 +42,7 @@ class FeedReader:
     """Reads the feed for one client and tracks its position. `owner` is the caller's name."""
 
     def __init__(self, feed: Feed, owner: str, request: ReaderRequest) -> None:
+        feed.check_names(request.filter)
         self._owner = owner
         self._feed = feed
         self._ring = feed.ring

@@ -26,6 +26,7 @@ from supvisors.daemon.late_exec import late_exec
 from supvisors.text.plain_text import printable
 from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.rejection import (
+    Blame,
     DeliveryFailure,
     describe_rejection,
     safe_excerpt,
@@ -72,7 +73,7 @@ async def deliver(
     try:
         status, retry_after, date = json.loads(head)
     except (ValueError, TypeError):  # there was no response
-        return DeliveryFailure(safe_excerpt(hook, reason))
+        return DeliveryFailure(safe_excerpt(hook, reason), blame=Blame.RECEIVER)
     return describe_rejection(hook, status, retry_after, date, response_body)
 
 

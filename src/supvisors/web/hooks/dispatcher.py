@@ -15,10 +15,11 @@ from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import HookBody
-from supvisors.config.hooks import HOOK_OPTIONS
+from supvisors.config.hooks import HOOK_OPTIONS, HookSettings
+from supvisors.config.mistyped_filters import unknown_names
 from supvisors.daemon.clock import wall_clock_ms
 from supvisors.daemon.log import Log
-from supvisors.domain.model import Body
+from supvisors.domain.model import AddressState, Body
 from supvisors.domain.notice import Notice
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
@@ -177,12 +178,34 @@ class HookDispatcher:
             for name in self._broken
         )
         for name, queue in self._queues.items():
+            yield from self._filter_warnings(queue.hook)
             if queue.problem and (queue.backlog.waiting or queue.backlog.dropped):
                 yield Notice(
                     "hook_failing",
                     f"hook {name} cannot deliver its messages",
                     "run 'supvisors hooks list' for details",
                     name,
+                )
+
+    def _filter_warnings(self, hook: HookSettings) -> Iterator[Notice]:
+        """Yield a warning about a mistyped name, or about a filter that has no known name."""
+        if self._feed.is_stale or not self._feed.is_joined:
+            return
+
+        cluster = self._feed.cluster
+        # A host that has not reported yet may be the only one with the application.
+        is_complete = all(each.state is AddressState.RUNNING for each in cluster.addresses.values())
+        for option in ("application", "process", "address"):
+            names = getattr(hook, option)
+            unknown = list(unknown_names({option: names}, cluster.processes, cluster.addresses))
+            is_void = is_complete and len(unknown) == len(names)
+            for each in [each for each in unknown if each.is_mistyped or is_void][:1]:
+                yield Notice(
+                    "hook_filter_unknown",
+                    f"hook {hook.name} may miss its messages, because {each.text}",
+                    f"correct {option} in its section, with commas between names and without "
+                    "quotes, and run 'supervisorctl update'",
+                    f"{hook.name} {option}",
                 )
 
     async def test(self, name: str) -> None:

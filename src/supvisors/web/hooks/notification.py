@@ -26,6 +26,10 @@ from supvisors.web.feed.selection import StreamFilter
 
 #: The number of notifications that a rate limit summary quotes.
 QUOTED_MAX: Final = 10
+#: PagerDuty accepts 1,024 characters, and a line of an email 998 bytes. A template adds some.
+TEXT_BYTES_MAX: Final = 900
+#: PagerDuty's `dedup_key` may have 255 characters.
+ALERT_LENGTH_MAX: Final = 200
 _FAILED_STATES: Final = ("DEGRADED", "FATAL", "UNHEALTHY", "SILENT", "ISOLATED")
 #: The replacements of `html.escape`, whose module takes 0.5 MiB.
 _ENTITIES: Final = str.maketrans(
@@ -136,7 +140,7 @@ def render(
     subject = notification.subject
     values = {
         "id": notification.id,
-        "alert": notification.alert,
+        "alert": _short_alert(notification.alert),
         "action": "resolve" if notification.is_last else "trigger",
         "severity": _severity(notification),
         "code": notification.code,
@@ -152,15 +156,35 @@ def render(
         "time": datetime.fromtimestamp(notification.t // 1000, UTC).isoformat(),
     }
     variables = {name: printable(value) for name, value in values.items()}
+    whole_text = variables["text"]
+    variables["text"] = _short_text(whole_text)
+
     counts = {"count": notification.count, "dropped": dropped}
     if hook.media_type == FORM_TYPE:  # no final newline, which would be a part of the last value
         fields = [_form_field(each, variables) for each in hook.template.split("&")]
         text = "&".join(fields) if hook.template else urlencode({**variables, **counts})
         return text.encode(errors="replace"), variables
     if not hook.template:
-        return as_json({**variables, **counts, "data": notification.data}) + b"\n", variables
+        details = {"text": whole_text, **counts, "data": notification.data}
+        return as_json({**variables, **details}) + b"\n", variables
     escaped = {name: _escape(value, hook.media_type) for name, value in variables.items()}
     return f"{Template(hook.template).substitute(escaped)}\n".encode(errors="replace"), variables
+
+
+def _short_text(text: str) -> str:
+    """Leave out the middle of a long text, because it ends with the hint."""
+    data = text.encode(errors="replace")
+    if len(data) <= TEXT_BYTES_MAX:
+        return text
+    gap = b" [...] "
+    half = (TEXT_BYTES_MAX - len(gap)) // 2
+    return (data[:half] + gap + data[-half:]).decode(errors="ignore")
+
+
+def _short_alert(alert: str) -> str:
+    if len(alert) <= ALERT_LENGTH_MAX:
+        return alert
+    return id_of(alert[: ALERT_LENGTH_MAX // 2], alert)
 
 
 def _severity(notification: Notification) -> str:

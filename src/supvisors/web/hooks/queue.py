@@ -2,11 +2,16 @@
 
 A message stays in the queue until it is delivered or dropped. Dropped messages are counted, and the
 next delivered message includes the count.
+
+Without the option `retries`, a message is retried for as long as its receiver is away. A failure
+that does not show its cause must not hold back the queue for ever, though. After a few of those, an
+alert gives way to the other messages and is tried again later, and any other message is dropped.
 """
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 import time
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable
@@ -18,11 +23,13 @@ from supvisors.config.hooks import HookSettings
 from supvisors.daemon.log import Log
 from supvisors.web.hooks.damping import Repeats
 from supvisors.web.hooks.notification import Notification, summary_of
-from supvisors.web.hooks.rejection import DeliveryFailure
+from supvisors.web.hooks.rejection import Blame, DeliveryFailure
 
 WAITING_MAX: Final = 1000
 #: The delay between attempts starts at 1 s and doubles up to this limit.
 PAUSE_MAX_S: Final = 60
+#: These take 31 s.
+UNEXPLAINED_RETRIES: Final = 5
 #: A host normally follows the master again within this time after a partition.
 REJOIN_S: Final = 5
 #: How often a message that must wait is examined again.
@@ -81,7 +88,7 @@ class HookQueue:
         self.problem = ""
 
     def add(self, notification: Notification) -> None:
-        """Queue a message. If the queue is full, drop the oldest one that is not being sent."""
+        """Queue a message. If the queue is full, drop one that is not being sent."""
         if notification.alert in self._withdrawn:
             self._withdrawn.remove(notification.alert)
             if notification.is_last:
@@ -90,7 +97,7 @@ class HookQueue:
         waiting = self.backlog.waiting
         waiting.append(notification)
         if len(waiting) > WAITING_MAX:
-            self._drop(waiting.pop(1))
+            self._drop(waiting.pop(self._least_needed()))
         self._wakeup.set()
         self._changed()
 
@@ -120,7 +127,9 @@ class HookQueue:
             await self._wait_for_rate_limit()
             notification = self.backlog.waiting[0]
             began_s = time.monotonic()
-            await self._send(notification)
+            if not await self._send(notification):
+                self._changed()
+                continue
 
             # A partition that has delayed this message has just ended. The host needs a moment
             # longer to find the master, and to withdraw the following messages.
@@ -131,6 +140,10 @@ class HookQueue:
 
     async def try_once(self, notification: Notification) -> str:
         """Make one delivery attempt now, and return the reason for a failure or ''."""
+        failure = await self._attempt(notification)
+        return failure.reason if failure else ""
+
+    async def _attempt(self, notification: Notification) -> DeliveryFailure | None:
         dropped = self.backlog.dropped
         failure = await self._deliver(notification, dropped)
         problem = failure.reason if failure else ""
@@ -145,7 +158,7 @@ class HookQueue:
         elif dropped:
             self.backlog.dropped = max(0, self.backlog.dropped - dropped)
             self._changed()
-        return problem
+        return failure
 
     async def _wait_for_rate_limit(self) -> None:
         count, period_s = self.hook.rate
@@ -177,23 +190,55 @@ class HookQueue:
         waiting[:] = alerts + others if waiting[0].alert else others + alerts
         self._changed()
 
-    async def _send(self, notification: Notification) -> None:
+    async def _send(self, notification: Notification) -> bool:
+        """Deliver or drop the first message; return False if it has given way to others instead."""
         pause_s = 0
-        for _ in range(1 + self.hook.retries):
-            await asyncio.sleep(pause_s)
-            # Retry-After applies to the receiver, so it also delays the following messages.
-            while (wait_s := self._paused_until_s - time.monotonic()) > 0:
-                await asyncio.sleep(wait_s)
-            while self._must_wait(notification) and not self._is_withdrawn(notification):
-                await asyncio.sleep(RECHECK_S)
+        unexplained = 0
+        for retries in itertools.count():
+            await self._wait_for_turn(notification, pause_s)
             if self._is_withdrawn(notification):
-                return
-            if not await self.try_once(notification):
-                return
+                break
+            failure = await self._attempt(notification)
+            if failure is None:
+                break
+
+            unexplained += failure.blame is Blame.UNKNOWN
+            is_suspect = self.hook.retries is None and unexplained > UNEXPLAINED_RETRIES
+            is_over = retries == self.hook.retries or (is_suspect and not notification.alert)
+            if is_over or failure.blame is Blame.MESSAGE:
+                self._give_up(notification, is_rejected=not is_over)
+                break
+            if is_suspect and self._give_way(notification.alert):
+                return False
             pause_s = min(2 * pause_s or 1, PAUSE_MAX_S)
+        return True
+
+    async def _wait_for_turn(self, notification: Notification, pause_s: float) -> None:
+        await asyncio.sleep(pause_s)
+        # Retry-After applies to the receiver, so it also delays the following messages.
+        while (wait_s := self._paused_until_s - time.monotonic()) > 0:
+            await asyncio.sleep(wait_s)
+        while self._must_wait(notification) and not self._is_withdrawn(notification):
+            await asyncio.sleep(RECHECK_S)
+
+    def _give_way(self, alert: str) -> bool:
+        """Move the messages of an alert behind all others; return whether there are others."""
+        waiting = self.backlog.waiting
+        waiting.sort(key=lambda each: each.alert == alert)
+        return waiting[0].alert != alert
+
+    def _give_up(self, notification: Notification, *, is_rejected: bool) -> None:
+        why = "because the receiver has rejected it" if is_rejected else "after the last retry"
         facts = [("hook", self.hook.name), ("id", notification.id), ("text", notification.text)]
-        self._log.write("error", "hook message dropped after the last retry", facts)
+        self._log.write("error", f"hook message dropped {why}", facts)
         self._drop(notification)
+
+    def _least_needed(self) -> int:
+        """Return the index of the oldest waiting message that is not the latest of an alert."""
+        waiting = self.backlog.waiting
+        latest = {each.alert: index for index, each in enumerate(waiting) if each.alert}
+        spare = (i for i in range(1, len(waiting)) if latest.get(waiting[i].alert) != i)
+        return next(spare, 1)
 
     def _is_withdrawn(self, notification: Notification) -> bool:
         """Return whether the first waiting message would contradict what the master has sent."""

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC
 from email.utils import parsedate_to_datetime
+from enum import Enum, auto
 from typing import Final
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
@@ -20,6 +21,21 @@ REASON_LENGTH_MAX: Final = 200
 RETRY_AFTER_MAX_S: Final = 3600
 #: A part of a URL or header with at least this length is treated as a token.
 TOKEN_LENGTH_MIN: Final = 8
+#: The statuses with which a receiver or its proxy says that it cannot take any message now.
+_BUSY: Final = frozenset({408, 425, 429, 502, 503, 504})
+#: These client errors concern no single message. A proxy may return 404 while its server restarts.
+_NOT_ABOUT_MESSAGE: Final = frozenset({401, 403, 404, 407})
+
+
+class Blame(Enum):
+    """What a failed attempt shows about the next one."""
+
+    #: It is away or busy, so any other message would fail too.
+    RECEIVER = auto()
+    #: The receiver will never accept this message.
+    MESSAGE = auto()
+    #: As after the status 500, or the failure of a command.
+    UNKNOWN = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +49,7 @@ class DeliveryFailure:
 
     reason: str
     retry_after_s: float = 0
+    blame: Blame = Blame.UNKNOWN
 
 
 def describe_rejection(
@@ -42,7 +59,14 @@ def describe_rejection(
     delay_s = min(max(_delay_s(retry_after.strip(), date), 0), RETRY_AFTER_MAX_S)
     reason = f"HTTP status {status}" + (f", retry after {delay_s:.0f} s" if delay_s else "")
     excerpt = safe_excerpt(hook, body)
-    return DeliveryFailure(f"{reason}: {excerpt}" if excerpt else reason, delay_s)
+    return DeliveryFailure(f"{reason}: {excerpt}" if excerpt else reason, delay_s, _blame(status))
+
+
+def _blame(status: int) -> Blame:
+    if status in _BUSY:
+        return Blame.RECEIVER
+    is_client_error = 400 <= status < 500
+    return Blame.MESSAGE if is_client_error and status not in _NOT_ABOUT_MESSAGE else Blame.UNKNOWN
 
 
 def safe_excerpt(hook: HookSettings, text: str) -> str:

@@ -44,6 +44,11 @@ SECURITY_HEADERS: Final = (
 #: method OPTIONS by default. The responses show nothing but availability, so any name will do.
 HEALTH_PATHS: Final = ("/healthz", "/readyz")
 
+SSE_TYPE: Final = "text/event-stream"
+SSE_RETRY: Final = b"retry: 1000\n\n"
+#: The statuses of the errors that end by themselves, each with its `why` in the end of a stream.
+_TEMPORARY: Final = {429: "busy", 503: "agent"}
+
 Handler = Callable[[Request], Awaitable[ASGIApp]]
 
 
@@ -146,10 +151,16 @@ class HttpApp:
             )
             problem = HttpError("INTERNAL_ERROR", text)
         if not has_begun:
-            body = as_json(problem.body()) + b"\n"
-            await Response(body, problem.status, problem.headers, MEDIA_TYPE)(
-                scope, receive, send_safely
-            )
+            await _error_response(HTTPConnection(scope), problem)(scope, receive, send_safely)
+
+
+def _error_response(request: HTTPConnection, problem: HttpError) -> Response:
+    # A browser's EventSource gives up for good at any other status, but reconnects after an end.
+    is_event_source = request.headers.get("accept") == SSE_TYPE
+    if is_event_source and problem.status in _TEMPORARY:
+        end = as_json({"why": _TEMPORARY[problem.status], "detail": problem.detail})
+        return Response(b"%bevent: end\ndata: %b\n\n" % (SSE_RETRY, end), media_type=SSE_TYPE)
+    return Response(as_json(problem.body()) + b"\n", problem.status, problem.headers, MEDIA_TYPE)
 
 
 def _bearer(request: Request) -> str | None:

@@ -71,6 +71,7 @@ class EventRoutes:
         until_ms = selection.time_ms(query, "until")
         until_ms = now_ms if until_ms is None else until_ms
         self._feed.check_cluster(selected.after)
+        self._feed.check_names(selected.filter)
         replay = JournalReplay(self._feed, caller_of(request).name, selected.after, since_ms)
         entries, rest = await self._events(replay, selected, since_ms, until_ms, _limit(query))
         link = None

@@ -21,10 +21,11 @@ from supvisors.web.feed.messages import StreamMessage
 from supvisors.web.feed.reader import Batches, StreamClosedError
 from supvisors.web.feed.selection import Query, check_known, single
 from supvisors.web.http.access import AccessControl, HttpCaller
+from supvisors.web.http.app import SSE_RETRY, SSE_TYPE
 from supvisors.web.problems import HttpError
 
 CHECK_PERIOD_S: Final = 0.5
-MEDIA_TYPES: Final = {"sse": "text/event-stream", "ndjson": "application/x-ndjson"}
+MEDIA_TYPES: Final = {"sse": SSE_TYPE, "ndjson": "application/x-ndjson"}
 
 Write = Callable[[list[StreamMessage]], Awaitable[None]]
 
@@ -130,7 +131,7 @@ class StreamSender:
             await send({"type": "http.response.start", "status": 200, "headers": headers})
             if scope["method"] == "GET":
                 if stream.kind == "sse":
-                    await write(b"retry: 1000\n\n")
+                    await write(SSE_RETRY)
                 sending = self.send_stream(stream, lambda batch: write(b"".join(map(frame, batch))))
                 await race(sending, _until_caller_leaves(receive))
             await write(b"", more=False)
