@@ -146,6 +146,28 @@ def test_password_is_rotated_and_the_queue_follows_a_drain(tmp_path: Path) -> No
         assert [p for p in stored if p.is_file() and b"next-password" in p.read_bytes()] == []
 
 
+def test_no_task_is_lost_when_each_host_is_rebooted_in_turn(tmp_path: Path) -> None:
+    port = free_port()
+    with managed(tmp_path, "<root/>", QUICK, sections(port)) as hosts:
+        station = Station(hosts, port)
+        hosts.start()
+        wait_copies(hosts, "station:web", ["alpha"])
+
+        for name, host in hosts.by_name.items():
+            station.wait_warnings()
+            station.cli("status --check")
+            station.redis("first-password", "rpush", "tasks", name)
+            station.cli(f"drain {name} --yes")
+            host.stop()
+            hosts.start(name)
+            hosts.wait_operation()
+            station.cli(f"undrain {name}")
+
+        station.wait_warnings()
+        tasks = station.redis("first-password", "lrange", "tasks", "0", "-1")
+        assert tasks.split() == ["alpha", "beta", "gamma"]
+
+
 def test_host_that_would_not_boot_or_lacks_the_release_is_reported(tmp_path: Path) -> None:
     first = "[program:web]\ncommand = sh -c 'exec sleep 1000' %(here)s/1\nfailover = together\n"
     with managed(tmp_path, "<root/>", QUICK, first + "startsecs = 0\n") as hosts:

@@ -47,7 +47,6 @@ class Background:
         launched_ns: when a launcher was spawned, on the clock of `boot_ns`; otherwise 0.
 
     Attributes:
-        suspects: daemons that a launcher may have started, but that have lost its variable.
         groups: the IDs of the process groups, as of the last search.
     """
 
@@ -62,13 +61,18 @@ class Background:
     ) -> None:
         self.main = main
         self.is_script = is_script
-        self.suspects: list[ProcessStat] = []
         self.groups = {main.pid}
         self._scan = scan
         self._assigned_to = assigned_to
         self._launched_ns = launched_ns
         self._seen_ns = launched_ns
         self._processes = ProcessGroup(main.pid, main.descendants)
+        self._suspects: dict[int, ProcessStat] = {}
+
+    @property
+    def suspects(self) -> list[ProcessStat]:
+        """The daemons that a launcher may have started, but that have lost its variable."""
+        return list(filter(is_alive, self._suspects.values()))
 
     def search(self, pipes: Iterable[int] = ()) -> list[ProcessStat]:
         """Find the processes again, and return them."""
@@ -79,7 +83,8 @@ class Background:
             tree = self._scan()
             found = self._processes.add_descendants(tree, tuple(pipes), self._daemons(tree))
             self.groups = {each.group_id for each in found} - {os.getpgrp()}
-            self.suspects = [each for each in self.suspects if not self._includes(each, found)]
+            for each in found:
+                self._suspects.pop(each.pid, None)
             return found
         return []
 
@@ -93,10 +98,10 @@ class Background:
 
     def follow(self) -> bool:
         """Return whether a process is left. A daemon may have taken the place of the last one."""
-        if not self.are_running():
+        if self.groups and not self.are_running():
+            self.groups = set()
             self.search()
         self._seen_ns = int(now_s() * 1e9)
-        self.suspects = list(filter(is_alive, self.suspects))
         return self.are_running() or bool(self.suspects)
 
     def spare(self, script: Iterable[ProcessStat]) -> None:
@@ -120,19 +125,15 @@ class Background:
         variable = f"{LAUNCH_VARIABLE}={launch_id(os.getpid(), self.main.pid)}".encode()
         daemons = []
         for orphan in tree.orphans():
-            age_ns = boot_ns(orphan.started) + _TICK_NS
-            if age_ns < self._launched_ns:
+            began_ns = boot_ns(orphan.started) + _TICK_NS
+            if began_ns < self._launched_ns:
                 continue
             environment = read_proc(orphan.pid, "environ")
             if variable in environment.split(b"\0"):
                 daemons.append(orphan.pid)
-            elif age_ns >= self._seen_ns and _may_be_ours(orphan, environment):
-                self.suspects += [] if self._includes(orphan, self.suspects) else [orphan]
+            elif began_ns >= self._seen_ns and _may_be_ours(orphan, environment):
+                self._suspects[orphan.pid] = orphan
         return daemons
-
-    @staticmethod
-    def _includes(process: ProcessStat, processes: Iterable[ProcessStat]) -> bool:
-        return any(each.pid == process.pid for each in processes)
 
 
 def _may_be_ours(orphan: ProcessStat, environment: bytes) -> bool:

@@ -88,6 +88,7 @@ class Families:
         self._on_ended = on_ended
         self._remainders: list[_Remainder] = []
         self._backgrounds: list[Background] = []
+        self._unsearched: list[Background] = []
         self._suspects: list[tuple[str, ProcessStat]] = []
         self._next_poll_s = 0.0
         self._next_follow_s = 0.0
@@ -96,6 +97,9 @@ class Families:
 
     def poll(self) -> None:
         """Do what is due. Call this once in each iteration of supervisord's loop."""
+        if self._unsearched:
+            self._search_workers()
+
         is_leaving = self._tracker.conditions.leaving is not None
         if self._backgrounds and (is_leaving or time.monotonic() >= self._next_follow_s):
             self.follow_instructions()
@@ -129,8 +133,9 @@ class Families:
         if is_requested:
             descendants = self.stopping[hooks]
             script = calling_script(descendants.ended_by_stop(), _settled_ns(hooks))
-            descendants.spare(script)
-            self._keep_script(hooks.pid_entry(hooks.process.pid, run), script)
+            if script:
+                descendants.spare(script)
+                self._keep_script(hooks.pid_entry(hooks.process.pid, run), script)
 
     def record(self, hooks: ProcessHooks, *, is_unhealthy: bool = False) -> None:
         """Find a process's descendants before it is stopped, while it is still their ancestor."""
@@ -252,16 +257,20 @@ class Families:
         if instruction.is_scheduled or is_job(hooks.process.config):
             return  # cron leaves a job's children alone too
 
-        self._tree = None  # an earlier scan may have missed the last fork
         main = hooks.pid_entry(pid, None)
         launched_ns = hooks.spawned_mono_ns if is_launcher(instruction) else 0
         workers = Background(main, self._scan, instruction.assigned_to, launched_ns=launched_ns)
-        if workers.search(main.pipes) or workers.suspects:
-            self._backgrounds.append(workers)
+        self._unsearched.append(workers)
+
+    def _search_workers(self) -> None:
+        """Find what the exits of this iteration have left, in one scan that follows them all."""
+        self._tree = None
+        unsearched, self._unsearched = self._unsearched, []
+        for workers in unsearched:
+            if workers.search(workers.main.pipes) or workers.suspects:
+                self._backgrounds.append(workers)
 
     def _keep_script(self, main: PidEntry, script: list[ProcessStat]) -> None:
-        if not script:
-            return
         main = replace(main, descendants=tuple((each.pid, each.started) for each in script))
         assigned_to = self._tracker.instruction(main.namespec).assigned_to
         self._backgrounds.append(kept := Background(main, self._scan, assigned_to, is_script=True))
@@ -271,9 +280,9 @@ class Families:
         for each in backgrounds:
             namespec = each.main.namespec
             self._backgrounds.remove(each)
-            script = calling_script(each.search(), settled_ns)
-            each.spare(script)
-            self._keep_script(each.main, script)
+            if script := calling_script(each.search(), settled_ns):
+                each.spare(script)
+                self._keep_script(each.main, script)
             self._suspects += [(namespec, suspect) for suspect in each.suspects]
             if not each.are_running():
                 continue
