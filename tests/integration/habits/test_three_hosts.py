@@ -12,7 +12,7 @@ import pytest
 from supvisors.supervision.process_tree import read_stat
 from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import LiveHost, alive, wait_for
-from tests.support.live.managed import everywhere, managed, wait_copies
+from tests.support.live.managed import copies, everywhere, managed, wait_copies
 
 pytestmark = pytest.mark.slow
 
@@ -74,3 +74,15 @@ def test_each_line_of_the_status_is_stopped_and_started_on_all_hosts(hosts: Live
     wait_copies(hosts, "shop:web", ["alpha"])
     wait_for(lambda: sum(map(alive, workers(hosts))) == 1, hosts.logs)
     assert "already started" in hosts.by_name["beta"].ctl("start", "supvisors")
+
+
+def test_start_on_all_hosts_without_their_agents_gives_one_copy(hosts: LiveCluster) -> None:
+    hosts.by_name["alpha"].ctl("stop", "shop:web")
+    wait_copies(hosts, "shop:web", [])
+    for host in everywhere(hosts):
+        host.ctl("stop", "supvisors")
+
+    with ThreadPoolExecutor() as pool:
+        answers = list(pool.map(lambda host: host.ctl("start", "shop:web"), everywhere(hosts)))
+    assert answers == ["shop:web: started\n"] * 3, hosts.logs()
+    assert copies(hosts, "shop:web") == ["alpha"]

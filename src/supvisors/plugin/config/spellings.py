@@ -29,6 +29,7 @@ _CONVERTERS: Final[dict[str, Callable[[str], str]]] = {
     "distribution": str.upper,
     "memory_limit": _size,
     "running_failure_strategy": str.upper,
+    "schedule": lambda text: text.lower() if text.startswith("@") else text,
     "starting_failure_strategy": str.upper,
     "starting_strategy": str.upper,
 }

@@ -21,6 +21,8 @@ from supvisors.supervision.process_tree import ProcessStat, ProcessTree, read_pr
 
 #: A launcher's workers inherit this variable, which identifies them after they have detached.
 LAUNCH_VARIABLE: Final = "SUPVISORS_LAUNCH"
+#: A scan of /proc misses a daemon that forks and exits during it, so one is not enough.
+SEARCHES: Final = 2
 #: The kernel rounds the start time of a process down to a clock tick.
 _TICK_NS: Final = boot_ns(1)
 
@@ -67,6 +69,7 @@ class Background:
         self._launched_ns = launched_ns
         self._seen_ns = launched_ns
         self._processes = ProcessGroup(main.pid, main.descendants)
+        self._searches_left = SEARCHES
         self._suspects: dict[int, ProcessStat] = {}
 
     @property
@@ -74,9 +77,14 @@ class Background:
         """The daemons that a launcher may have started, but that have lost its variable."""
         return list(filter(is_alive, self._suspects.values()))
 
+    @property
+    def is_launched(self) -> bool:
+        """Whether a launcher has left them, so that there may be daemons among them."""
+        return self._launched_ns > 0
+
     def search(self, pipes: Iterable[int] = ()) -> list[ProcessStat]:
         """Find the processes again, and return them."""
-        if not (pipes or self._launched_ns or self._processes.exists()):
+        if not (pipes or self.is_launched or self._processes.exists()):
             return []
 
         with suppress(OSError):  # without /proc, the group itself can still be signalled
@@ -97,12 +105,15 @@ class Background:
         return assigned_to not in ("", before)
 
     def follow(self) -> bool:
-        """Return whether a process is left. A daemon may have taken the place of the last one."""
-        if self.groups and not self.are_running():
+        """Return whether a process may be left. A daemon may have replaced the last one."""
+        if not self.are_running() and self._searches_left:
+            self._searches_left -= 1
             self.groups = set()
             self.search()
-        self._seen_ns = int(now_s() * 1e9)
-        return self.are_running() or bool(self.suspects)
+        if self.are_running():
+            self._searches_left = SEARCHES
+            self._seen_ns = int(now_s() * 1e9)
+        return bool(self._searches_left or self.suspects)
 
     def spare(self, script: Iterable[ProcessStat]) -> None:
         self._processes.spare(script)
@@ -119,7 +130,7 @@ class Background:
 
     def _daemons(self, tree: ProcessTree) -> list[int]:
         """Return the launcher's daemons, and remember the processes that may be others."""
-        if not self._launched_ns:
+        if not self.is_launched:
             return []
 
         variable = f"{LAUNCH_VARIABLE}={launch_id(os.getpid(), self.main.pid)}".encode()
@@ -151,13 +162,13 @@ def is_alive(process: ProcessStat) -> bool:
     return start_time(process.pid) == process.started
 
 
-def left_behind(namespec: str, suspect: ProcessStat) -> Notice:
-    """Return the warning about a suspect whose program has been stopped or moved."""
+def left_behind(pid: int, namespecs: Iterable[str]) -> Notice:
+    """Return the warning about a suspect of some programs that have been stopped or moved."""
     return Notice(
         "daemon_left_behind",
-        f"process {suspect.pid} still runs, and may be a daemon of {namespec}, which has been "
-        "stopped or moved",
-        f"examine it with 'ps -f {suspect.pid}' and stop it, and give the daemon a program of its "
+        f"process {pid} may be a daemon of {' or '.join(sorted(namespecs))}, and has outlived a "
+        "stop or a move",
+        f"examine it with 'ps -f {pid}' and stop it, and give the daemon a program of its "
         "own in which it stays in the foreground",
-        f"{namespec} {suspect.pid}",
+        str(pid),
     )

@@ -69,6 +69,8 @@ class FailoverStart:
         self._start_here = start_here
         self._start_agent = start_agent
         self._wait = wait
+        #: If this call has started the agent, by when the other hosts should have joined.
+        self._assembled_s = 0.0
 
     def begin(self) -> object:
         """Start the program wherever it belongs.
@@ -105,12 +107,15 @@ class FailoverStart:
 
     def _start(self) -> _Steps:
         self._policy.record_own_start(self._name)
-        is_assembling = self._policy.awaits_master(self._name) and self._start_agent()
-        limit_s = ASSEMBLY_WAIT_S if is_assembling else CLUSTER_WAIT_S
-        yield from _until(lambda: not self._policy.awaits_master(self._name), limit_s)
+        if self._policy.needs_agent(self._name) and self._start_agent():
+            self._assembled_s = time.monotonic() + ASSEMBLY_WAIT_S
+            yield from _until(lambda: self._tracker.conditions.has_master, ASSEMBLY_WAIT_S)
+        else:
+            yield from self._await_master()
 
         if self._tracker.conditions.has_master and (host := self._policy.stopping_host(self._name)):
             yield from self._await_start_by(host)
+            yield from self._await_master()  # that host's return may have caused an election
             is_init_job = self._tracker.instruction(self._name).is_init_job
             if is_init_job and self._policy.is_skipped_by_group_start(self._name):
                 return  # that host has started the group, with its init jobs
@@ -127,6 +132,9 @@ class FailoverStart:
                 lambda: self._policy.why_not_in_place(self._name) in settled, CLUSTER_WAIT_S
             )
             yield from self._start_in_place()
+
+    def _await_master(self) -> _Steps:
+        yield from _until(lambda: not self._policy.awaits_master(self._name), CLUSTER_WAIT_S)
 
     def _await_start_by(self, host: str) -> _Steps:
         """Wait until the host that has stopped the program starts it, is lost, or is too late.
@@ -156,6 +164,8 @@ class FailoverStart:
 
     def _is_running(self, host: str) -> Generator[None, None, bool]:
         """Return whether another host is up, or may be."""
+        if time.monotonic() < self._assembled_s:
+            return True  # the same script may be starting its agent too
         try:
             info = yield from _until_done(self._calls.forward("get_address_info", (host,)))
         except RPCError as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import Final
@@ -222,17 +223,22 @@ class Families:
     def warnings(self) -> list[Notice]:
         """Return a warning for each daemon that may have outlived its program."""
         self._suspects = [each for each in self._suspects if is_alive(each[1])]
-        return [left_behind(*each) for each in self._suspects]
+        by_pid = defaultdict(set)
+        for namespec, suspect in self._suspects:
+            by_pid[suspect.pid].add(namespec)
+        return [left_behind(*each) for each in by_pid.items()]
 
     def has_workers(self, namespec: str) -> bool:
         """Return whether a program that has exited has left workers running."""
-        return any(not each.is_script for each in self._of(namespec))
+        workers = (each for each in self._of(namespec) if not each.is_script)
+        return any(each.are_running() or each.suspects for each in workers)
 
     def stop_workers(self, hooks: ProcessHooks) -> bool:
         """Stop the workers of a program; return whether it had any."""
         workers = [each for each in self._of(hooks.namespec) if not each.is_script]
+        had_workers = self.has_workers(hooks.namespec)
         self._end(workers, _settled_ns(hooks))
-        return bool(workers)
+        return had_workers
 
     def follow_instructions(self) -> None:
         """End what a program has left in the background if it has been stopped or moved."""
@@ -267,7 +273,7 @@ class Families:
         self._tree = None
         unsearched, self._unsearched = self._unsearched, []
         for workers in unsearched:
-            if workers.search(workers.main.pipes) or workers.suspects:
+            if workers.search(workers.main.pipes) or workers.is_launched:
                 self._backgrounds.append(workers)
 
     def _keep_script(self, main: PidEntry, script: list[ProcessStat]) -> None:

@@ -148,6 +148,15 @@ class FailoverPolicy:
         ran_here = run is not None and run.incarnation == self._incarnation
         return not (ran_here and self.why_not_in_place(namespec) is None)
 
+    def needs_agent(self, namespec: str) -> bool:
+        """Return whether a start is impossible or unsafe while this host's agent is down.
+
+        If the cluster has heard of the stop but not of the start, it may start a second copy.
+        """
+        program = self._programs.get(namespec)
+        is_known_as_stopped = program.local_stop is not None and program.was_stop_reported
+        return is_known_as_stopped or self.awaits_master(namespec)
+
     def why_not_in_place(self, namespec: str) -> Rejection | None:
         """Return why this host may not start a program with `failover` by itself, or None."""
         instruction = self._conditions.instruction(namespec)

@@ -62,6 +62,7 @@ class Program:
         has_retries_left: its last run has failed before Supervisor had used up `startretries`.
         stopped_here_s: when `supervisorctl stop` last stopped it, unless `supervisorctl start` on
             this host has followed.
+        was_stop_reported: the agent was connected at that stop.
         exit_phase: while it waits for `autorestart`, the phase that its last exit would give.
         health_since_s: when it entered its health state.
         health_restarts_s: when it was recently restarted as UNHEALTHY.
@@ -87,6 +88,7 @@ class Program:
     spawned_s: float | None = None
     has_retries_left: bool = False
     stopped_here_s: float | None = None
+    was_stop_reported: bool = False
     exit_phase: Phase | None = None
     health_since_s: float = 0.0
     health_restarts_s: tuple[float, ...] = ()

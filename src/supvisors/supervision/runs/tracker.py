@@ -409,6 +409,7 @@ class RunTracker:
             self.programs.end(program, Phase.STOPPED_UNTRUSTED)
         self.programs.set_local_stop(program, LocalStop(caller))
         program.stopped_here_s = self._monotonic_s()
+        program.was_stop_reported = self.conditions.is_connected()
 
     def is_between_runs(self, namespec: str) -> bool:
         """Return whether a program does not run, but comes back unless an operator stops it.

@@ -183,7 +183,7 @@ class HookDispatcher:
                 yield Notice(
                     "hook_failing",
                     f"hook {name} cannot deliver its messages",
-                    "run 'supvisors hooks list' for details",
+                    "run 'supvisors hooks list' on that host for details",
                     name,
                 )
 
@@ -202,7 +202,7 @@ class HookDispatcher:
             for each in [each for each in unknown if each.is_mistyped or is_void][:1]:
                 yield Notice(
                     "hook_filter_unknown",
-                    f"hook {hook.name} may miss its messages, because {each.text}",
+                    f"hook {hook.name} may miss its messages ({each.text})",
                     f"correct {option} in its section, with commas between names and without "
                     "quotes, and run 'supervisorctl update'",
                     f"{hook.name} {option}",
