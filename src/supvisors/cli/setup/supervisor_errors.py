@@ -147,10 +147,15 @@ def _unexpanded_option(
 def _undecodable(file: str, error: UnicodeDecodeError) -> ConfigProblem:
     content = Path(file).read_bytes()
     line = content.count(b"\n", 0, content.find(error.object) + error.start) + 1
-    problem = f"this line has the byte {error.object[error.start]:#x}, which is not valid UTF-8"
+    encoding = error.encoding.upper()
+    byte = error.object[error.start]
+    problem = f"this line has the byte {byte:#x}, which is not valid {encoding}"
+    hint = _SAVE_AS_UTF_8
     if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         problem = "the file begins with the byte order mark of UTF-16"
-    return ConfigProblem(file, line, "", "", problem, _SAVE_AS_UTF_8, "")
+    elif encoding != "UTF-8":
+        hint = "Supervisor reads its files in the encoding of the locale, so set LC_ALL=C.UTF-8"
+    return ConfigProblem(file, line, "", "", problem, hint, "")
 
 
 def _unreadable_lines(error: configparser.ParsingError) -> list[ConfigProblem]:
