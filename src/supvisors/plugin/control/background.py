@@ -152,9 +152,11 @@ def _may_be_ours(orphan: ProcessStat, environment: bytes) -> bool:
 
     Redis and nginx overwrite their environment with their title, and `sudo` clears it.
     """
-    if orphan.parent != 1 or b"SUPERVISOR_PROCESS_NAME=" in environment:
-        return False
-    return read_proc(orphan.pid, "cgroup") == read_proc(os.getpid(), "cgroup")
+    with suppress(OSError):
+        is_daemon = os.getsid(orphan.pid) not in (os.getsid(0), os.getsid(orphan.parent))
+        if is_daemon and b"SUPERVISOR_PROCESS_NAME=" not in environment:
+            return read_proc(orphan.pid, "cgroup") == read_proc(os.getpid(), "cgroup")
+    return False
 
 
 def is_alive(process: ProcessStat) -> bool:
