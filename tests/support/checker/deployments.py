@@ -125,7 +125,8 @@ def _missing_evidence(history: History, deployment: Deployment, host: str) -> It
 
         tested_s = (at_s - runs[0].running_s) * _CLOCK_RATE_MAX
         is_running = at_s < min(runs[0].stopping_s, runs[0].end_s)
-        if _was_stopped_by_hand(history, deployment, load, program):
+        # An operator who runs `supervisorctl update` meanwhile bypasses the trial on that host.
+        if not load.is_by_deployment or _was_stopped_by_hand(history, deployment, load, program):
             continue
         if is_running and tested_s < deployment.healthy_time_s:
             yield "too-early", f"{deployment} did not wait for the healthy time of {runs[0]}"

@@ -103,6 +103,13 @@ class EventNumberCheck:
             )
         return self._truth[source]
 
+    def _count_before(self, gap: tuple[str, str, int], events: list[tuple[str, str, int]]) -> int:
+        """Return how many events precede the boot whose gap was a new director's first record."""
+        address, boot, _ = gap
+        boots = [each for source, each in self._of(address).last if source == address]
+        earlier = boots[: boots.index(boot)] if boot in boots else []
+        return sum(each[1] in earlier for each in events)
+
     def missing(self, absent: str) -> list[str]:
         """Return the events that are in their source's journal but were not published."""
         found: list[str] = []
@@ -113,7 +120,7 @@ class EventNumberCheck:
             for address in (published.first.keys() & sources) - {absent}:
                 has = [source for source in self._of(address).events if source[0] == address]
                 first = (address, *published.first[address])
-                begin = has.index(first) if first in has else 0
+                begin = has.index(first) if first in has else self._count_before(first, has)
                 lacks = [source for source in has[begin:] if source not in known]
                 if lacks and here != absent:
                     found.append(f"{here} did not publish {len(lacks)} events: {lacks[:3]} …")

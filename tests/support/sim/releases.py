@@ -307,6 +307,9 @@ class DeployingSupervisord(Supervisord):
         """Return nothing, because the plugin ignores the result of Supervisor's `reloadConfig`."""
         return [], [], []
 
+    def compare(self) -> None:
+        """Do nothing, because the simulated files are always valid."""
+
     def agrees(self, names: list[str]) -> bool:
         """Compare the files with the loaded groups, like `FileComparison` but without a child."""
         return all(self.process_groups[name].config == self._written(name) for name in names)
