@@ -125,8 +125,7 @@ def _missing_evidence(history: History, deployment: Deployment, host: str) -> It
 
         tested_s = (at_s - runs[0].running_s) * _CLOCK_RATE_MAX
         is_running = at_s < min(runs[0].stopping_s, runs[0].end_s)
-        # An operator who runs `supervisorctl update` meanwhile bypasses the trial on that host.
-        if not load.is_by_deployment or _was_stopped_by_hand(history, deployment, load, program):
+        if _was_stopped_by_hand(history, deployment, load, program):
             continue
         if is_running and tested_s < deployment.healthy_time_s:
             yield "too-early", f"{deployment} did not wait for the healthy time of {runs[0]}"
@@ -141,6 +140,8 @@ def _was_stopped_by_hand(
         for each in history.loads
         if (each.host, each.release) == (load.host, load.release) and each.is_by_deployment
     ]
+    if not starts_s:
+        return True  # the operator was faster than the deployment, which had nothing left to load
     return any(
         (run.program, run.host, run.ending) == (program, load.host, Ending.UPDATED)
         and deployment.began_s <= start_s <= run.start_s <= run.end_s <= load.at_s

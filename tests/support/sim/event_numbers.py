@@ -106,7 +106,7 @@ class EventNumberCheck:
     def _count_before(self, gap: tuple[str, str, int], events: list[tuple[str, str, int]]) -> int:
         """Return how many events precede the boot whose gap was a new director's first record."""
         address, boot, _ = gap
-        boots = [each for source, each in self._of(address).last if source == address]
+        boots = [record.boot for record in self._hosts[address].truth]
         earlier = boots[: boots.index(boot)] if boot in boots else []
         return sum(each[1] in earlier for each in events)
 
