@@ -252,6 +252,7 @@ def test_an_everyday_name_is_only_a_warning(option: str, meant: str, tmp_path: P
             "environment = PORT=%(ENV_PORT)s%(process_num)02d\nliveness = tcp=%(ENV_PORT)s",
             "liveness = tcp=90%(process_num)02d",
         ),
+        ("environment = ID=%(process_num)x\nliveness = tcp=%(ENV_PORT)s", "liveness = tcp=90"),
         ("readiness = log='%(numprocs)02d at 100%%'", "readiness = log='01 at 100%'"),
         ("readiness = log=%(host_node_name)s", f"readiness = log={platform.node()}"),
     ],

@@ -42,9 +42,13 @@ def variable_names(
     forms = PROCESS_NUM.findall(written)
     written = PROCESS_NUM.sub(lambda form: _PLACEHOLDER.format(forms.index(form[0])), written)
     names = fixed_names(options, parser, header, group) | options.environ_expansions
-    placeholder = re.compile(_PLACEHOLDER.format("([0-9]+)"))
+    try:
+        variables = dict_of_key_value_pairs(expand_known(written, names))
+    except ValueError:  # an unquoted `%(process_num)x` must not cost all groups their options
+        return options.environ_expansions
 
+    placeholder = re.compile(_PLACEHOLDER.format("([0-9]+)"))
     return options.environ_expansions | {
         f"ENV_{name}": placeholder.sub(lambda found: forms[int(found[1])], value)
-        for name, value in dict_of_key_value_pairs(expand_known(written, names)).items()
+        for name, value in variables.items()
     }
