@@ -276,7 +276,9 @@ class CheckOutcome(StrEnum):
     LATE = "late"
     #: The readiness check has passed.
     PASSED = "passed"
-    #: The process is no longer ready, because it has sent `RELOADING=1` or `STOPPING=1`.
+    #: The readiness check is invalid, or this host may not run it.
+    SKIPPED = "skipped"
+    #: The process has sent `RELOADING=1` or `STOPPING=1`, or fails a check that was skipped before.
     WITHDRAWN = "withdrawn"
     #: The liveness check has failed, or the memory limit of a process that has never worked.
     FAILED = "failed"
@@ -342,7 +344,7 @@ class Run:
         execution: identifies the current process within the run. It increases with each spawn of
             a program that has checks, and when the checks of a process begin again because its
             section has changed.
-        has_passed: the current process has passed its readiness check.
+        has_passed: the current process has passed its readiness check, or `is_unchecked`.
         health_restarts: how often this host has stopped the program for being UNHEALTHY. The count
             continues from the program's previous run.
         awaits_readiness: it has been RUNNING, but none of its processes has passed the readiness
@@ -357,6 +359,8 @@ class Run:
         suspended_ns: since when it is suspended for lack of a permit, in POSIX ns, otherwise 0.
         has_passed_all: one of its processes has passed each of its checks, including `liveness`.
         had_free_port: no server had the port of its `tcp` or `http` check when it began.
+        is_unchecked: the readiness check of the current process is skipped. Its own start is
+            complete, so that it is neither stopped nor moved, but it meets no `requires`.
     """
 
     incarnation: str
@@ -385,6 +389,13 @@ class Run:
     suspended_ns: int = 0
     has_passed_all: bool = False
     had_free_port: bool = False
+    is_unchecked: bool = False
+
+    @property
+    def known_health(self) -> HealthState:
+        """The health to show. Without its readiness check, a process is not known to be READY."""
+        is_assumed = self.is_unchecked and self.health is HealthState.READY
+        return HealthState.NONE if is_assumed else self.health
 
     @property
     def execution_id(self) -> ExecutionId:

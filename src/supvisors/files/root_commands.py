@@ -15,8 +15,7 @@ from supvisors.files.exposure import exposed
 
 ROOT_HINT: Final = (
     "set user in the program's section, or limit the rule to the intended programs. If the "
-    "command is safe for root, add allow_root = true to [supvisors_check:{}], then run "
-    "'supervisorctl reread'"
+    "command is safe for root, add allow_root = true to [supvisors_check:{}]"
 )
 
 

@@ -20,6 +20,7 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.deployments import StepCommand
 from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, CauseCode, CheckOutcome, RunCommand
+from supvisors.plugin.config.root_checks import has_other_users, loaded_groups
 from supvisors.plugin.config.config_hook import (
     allows_root,
     check_command,
@@ -315,8 +316,7 @@ class SupervisorActions:
             facts["directory"] = config.directory or ""
             facts["environment"] = _environment(hooks)
             facts["root_commands"] = [name for name in sections if allows_root(sections[name])]
-            groups = self._supervisord.options.process_group_configs
-            facts["has_other_users"] = any(c.uid for each in groups for c in each.process_configs)
+            facts["has_other_users"] = has_other_users(loaded_groups(self._supervisord))
         if hooks.ready_line is not None:
             facts["ready_line"] = hooks.ready_line.text, hooks.ready_line.is_found
         if hooks.notify is not None:

@@ -22,19 +22,15 @@ class _Rules(Protocol):
     def process(self, application: str, name: str) -> ProcessRule: ...
 
 
-def describe_moves(
-    rules: _Rules, kinds: Mapping[str, ProgramKind], *, may_skip_checks: bool = True
-) -> list[str]:
+def describe_moves(rules: _Rules, kinds: Mapping[str, ProgramKind]) -> list[str]:
     """Return a few sentences for each application with `failover` or `self_fence`.
 
     Args:
         kinds: the kind of each process, by namespec.
-        may_skip_checks: False if all `exec` checks are known to run.
     """
     groups: dict[str, dict[str, ProcessRule]] = {}
     one_shots: dict[str, list[str]] = defaultdict(list)
     fenced: dict[str, list[int]] = defaultdict(list)
-    with_command = []
     for namespec, kind in sorted(kinds.items()):
         group, _, name = namespec.partition(":")
         if self_fence_s := rules.process(group, name).self_fence:
@@ -42,17 +38,9 @@ def describe_moves(
         if rules.application(group).failover:
             rule = rules.process(group, name).for_kind(kind)
             groups.setdefault(group, {})[name] = rule
-            if any(c and c.kind is CheckKind.EXEC for c in (rule.readiness, rule.liveness)):
-                with_command.append(namespec)
             if rule.keeps_running and rule.is_one_shot(kind):
                 one_shots[group].append(name)
     moves = [_describe(n, rules.application(n), each, one_shots[n]) for n, each in groups.items()]
-    if with_command and may_skip_checks:
-        moves.append(
-            f"The exec check of {_listed(with_command, 'or')} is skipped, and moves nothing, if it "
-            "would run as root without permission. Hint: 'supvisors cluster check' shows where "
-            "[supvisors_check:NAME] needs allow_root = true."
-        )
     return moves + [
         f"A host stops the self-fenced programs of {group} after {min(times_s)} s without contact "
         f"with the directors. If that host fails, they can start elsewhere after about "

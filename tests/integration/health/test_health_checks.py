@@ -118,14 +118,15 @@ def test_duration_of_a_failed_attempt_is_part_of_the_period(shop: Shop) -> None:
 @pytest.mark.needs("root")
 def test_check_is_skipped_without_harm_until_its_section_allows_root(shop: Shop) -> None:
     shop.start("root")
-    shop.wait("root", "READY")
     pid = shop.pid("root")
-    assert not shop.file("root.ran").exists()
     wait_for(lambda: shop.warnings().count("allow_root = true") == 2, shop.warnings, every_s=0.1)
+    shop.wait("root", "NONE")
+    assert not shop.file("root.ran").exists()
     conf = shop.host.conf
     conf.write_text(conf.read_text().replace("check:root]", "check:root]\nallow_root = true"))
     shop.host.rpc().supervisor.reloadConfig()
-    wait_for(shop.file("root.ran").exists)
+    shop.wait("root", "READY")
+    assert shop.file("root.ran").exists()
     assert shop.pid("root") == pid
     shop.stop("root")
 

@@ -182,6 +182,31 @@ def test_the_command_of_a_check_belongs_to_the_release(hosts: LiveCluster, tmp_p
     assert [step["detail"] for step in record["hosts"] if step["state"] == "reverted"] == [""]
 
 
+@pytest.mark.needs("root")
+def test_a_skipped_check_is_rejected_and_holds_back_only_the_programs_that_require_it(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    guest = "[program:guest]\ncommand = sleep 1000\nuser = nobody\n"
+    database = program("db", "readiness = exec=ping") + program("api", "requires = db")
+    text = f"{program('web')}{guest}{database}[supvisors_check:ping]\ncommand = true\n"
+    write(hosts, text)
+    assert_mentions(update(hosts, 1), "check of db:db would be skipped", "allow_root = true")
+    assert not starts(tmp_path, "db")
+
+    for host in hosts.by_name.values():
+        host.ctl("update")
+    rpc = hosts.by_name["alpha"].rpc().supvisors
+    wait_for(lambda: starts(tmp_path, "db"), hosts.logs)
+    wait_for(lambda: "its readiness check is skipped" in rpc.why("api:api")["why"], hosts.logs)
+    assert not starts(tmp_path, "api")
+
+    write(hosts, f"{text}allow_root = true\n")
+    for host in hosts.by_name.values():
+        host.ctl("reread")
+    wait_for(lambda: starts(tmp_path, "api"), hosts.logs)
+    assert len(starts(tmp_path, "db")) == 1
+
+
 def test_a_failure_on_the_previous_host_neither_fails_nor_excuses_a_release(
     hosts: LiveCluster, tmp_path: Path
 ) -> None:

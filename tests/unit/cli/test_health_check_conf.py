@@ -102,9 +102,5 @@ def test_check_as_root_needs_allow_root_if_another_user_is_involved(
     program += f'environment = PATH="{tmp_path}:/usr/bin:/bin"\n'
     conf = write(tmp_path, f"{BASE}{options}{program}{SECTION}{lines}\n")
     found = examine_section(supervisor_conf.read(str(conf)))
-    assert not found.faults
-    assert any("allow_root = true" in each.hint for each in found.warnings) == is_skipped
-    moves = examine(supervisor_conf.read(str(conf))).moves
-    assert ("check of db:db is skipped" in str(moves)) == is_skipped
-    assert found.rules is not None
-    assert "allow_root" in describe_moves(found.rules, {"db:db": ProgramKind.SERVER})[-1]
+    errors = [*found.faults, *found.rule_faults]
+    assert ["allow_root = true" in each.hint for each in errors] == [True] * is_skipped

@@ -208,7 +208,8 @@ class Monitor:
         is_invalid = rule.readiness is None and "readiness" in self._loaded.section.options
         self._set_task("invalid", self._skip_readiness, is_needed=is_invalid and not run.has_passed)
         is_watched = run.health is not HealthState.WAITING
-        self._set_task("readiness", self._check_readiness, is_needed=is_waiting)
+        is_unproven = is_waiting or (rule.readiness is not None and run.is_unchecked)
+        self._set_task("readiness", self._check_readiness, is_needed=is_unproven)
         self._set_task("within", self._enforce_deadline, is_needed=is_waiting)
         self._set_task("liveness", self._check_liveness, is_needed=is_watched)
         self._set_task("memory_limit", self._check_memory, is_needed=is_watched)
@@ -347,7 +348,11 @@ class Monitor:
     async def _test_readiness(self, check: Check) -> None:
         deadline_s = now_s() + check.within_s
         while True:
-            failure, hint = await self._attempt_readiness(check)
+            try:
+                failure, hint = await self._attempt_readiness(check)
+            except _SkippedError:
+                self._stop_awaiting("readiness", is_skipped=True)
+                return
             if self._is_untestable(check, failure):
                 self.warnings.pop("readiness", None)
                 self._stop_awaiting("readiness", is_skipped=True)
@@ -369,9 +374,8 @@ class Monitor:
         # A process gets its socket, sends READY=1 and writes its text only when it starts.
         if check.kind is CheckKind.NOTIFY:
             return not self._facts.is_ready
-        if check.kind is CheckKind.LOG:
-            return bool(failure) and (self._has_lost_output or self._facts.is_adopted)
-        return "skipped" in self.warnings
+        is_lost = self._has_lost_output or self._facts.is_adopted
+        return check.kind is CheckKind.LOG and bool(failure) and is_lost
 
     # --- readiness -------------------------------------------------------------------------
 
@@ -380,30 +384,39 @@ class Monitor:
         assert check is not None
         while True:
             began_s = now_s()
-            failure, hint = await self._attempt_readiness(check)
-            if not failure:
-                await self._report(CheckOutcome.PASSED)
-                return
+            try:
+                failure, hint = await self._attempt_readiness(check)
+            except _SkippedError:  # the attempts continue, because a reread may allow the check
+                await self._skip_readiness()
+            else:
+                if not failure:
+                    await self._report(CheckOutcome.PASSED)
+                    return
 
-            self._readiness_failure = failure, hint
-            self._readiness_tried_s = began_s
-            await self._report_not_ready(check)
+                self._readiness_failure = failure, hint
+                self._readiness_tried_s = began_s
+                if self.run.is_unchecked:
+                    await self._report(CheckOutcome.WITHDRAWN)
+                await self._report_not_ready(check)
             await asyncio.sleep(began_s + check.period_s - now_s())
 
     async def _attempt_readiness(self, check: Check) -> tuple[str, str]:
-        """Return why an attempt failed, or '' if it succeeded, and a hint."""
+        """Return why an attempt failed, or '' if it succeeded, and a hint.
+
+        Raises:
+            _SkippedError: this host may not run the check.
+        """
         try:
             return await self._attempt("readiness", check), ""
         except _SkippedError:
-            # The process must not be held down. The new key keeps the warning after this task.
-            self.warnings["skipped"] = self.warnings.pop("readiness")
-            return "", ""
+            raise
         except AttemptError as error:
             return error.notice.title, error.notice.hint
 
     async def _skip_readiness(self) -> None:
-        """Count an invalid check as passed. `SectionWatch` warns about it."""
-        await self._report(CheckOutcome.PASSED)
+        """Let the process run without its check. `SectionWatch` warns about an invalid one."""
+        if not self.run.has_passed:
+            await self._report(CheckOutcome.SKIPPED)
 
     async def _enforce_deadline(self) -> None:
         check = self.rule.readiness
@@ -717,7 +730,7 @@ class Monitor:
             self._root_problems.pop(key, None)
             raise AttemptError(str(why), "raise the host's task limit") from why
         if why:
-            raise _SkippedError(why, ROOT_HINT.format(name))
+            raise _SkippedError(why, f"{ROOT_HINT.format(name)}, then run 'supervisorctl reread'")
 
     async def _search_output(self, text: str) -> str:
         """Return '' if the process has written a text, and otherwise why the check fails."""

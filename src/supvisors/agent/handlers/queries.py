@@ -265,7 +265,7 @@ def metrics(
         exit_code = (info.exit or ExitFacts()).code
         processes.append((info.group, info.name, is_up, info.restarts, exit_code))
 
-        state, restarts = (run.health, run.health_restarts) if run else (HealthState.NONE, 0)
+        state, restarts = (run.known_health, run.health_restarts) if run else (HealthState.NONE, 0)
         rule = rules.process(info.group, info.name)
         if state or rule.readiness or rule.liveness or rule.memory_limit_bytes:
             health.append((info.group, info.name, state.name, restarts))

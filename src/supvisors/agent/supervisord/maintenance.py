@@ -33,6 +33,7 @@ from supvisors.daemon.late_exec import late_exec
 from supvisors.daemon.tasks import in_thread
 from supvisors.domain.notice import as_hint
 from supvisors.domain.sections import GroupSections, StartModes, UnreadOption, similar_option
+from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.rules.ignored_options import ignored_options
 from supvisors.rules.section_checks import check_errors, longest_within_s
 from supvisors.rules.validation import host_address_error
@@ -49,6 +50,17 @@ _LOOKUP_TIMEOUT_S: Final = 3
 #: Sends an action and its keyword arguments to the plugin in supervisord.
 CallPlugin = Callable[..., Awaitable[DoneFrame]]
 DescribeStarts = Callable[[GroupSections, StartModes, set[str]], list[str]]
+
+
+class RootCheck(msgspec.Struct):
+    """A command of a check that would run as root, although its section does not allow that."""
+
+    namespec: str
+    name: str
+    argv: list[str]
+    directory: str
+    search_path: str
+    has_other_users: bool
 
 
 class HostMaintenance:
@@ -121,6 +133,10 @@ class HostMaintenance:
         if problems:
             return DoneFrame(0, "CANT_REREAD", _listed_problems(problems))
 
+        root_checks = msgspec.convert(read.get("root_checks", []), list[RootCheck])
+        if problem := await _skipped_check(root_checks):
+            return DoneFrame(0, "CANT_REREAD", problem)
+
         addresses = read.get("addresses", {})
         if problem := await self._address_of_host(addresses):
             return DoneFrame(0, "CANT_REREAD", problem)
@@ -192,6 +208,27 @@ def _has_other_user(pid: int) -> bool:
         return os.geteuid() not in (0, os.stat(f"/proc/{pid}").st_uid)
     except OSError:  # /proc hides the processes of other users
         return os.geteuid() != 0
+
+
+async def _skipped_check(checks: list[RootCheck]) -> str:
+    """Return the error about the first check that this agent would refuse to run, or ''."""
+
+    def first_error() -> str:
+        for each in checks:
+            if why := why_not_as_root(
+                each.argv, each.directory, each.search_path, has_other_users=each.has_other_users
+            ):
+                hint = ROOT_HINT.format(each.name)
+                return f"the check of {each.namespec} would be skipped: {why}. Hint: {hint}"
+        return ""
+
+    if not checks or os.geteuid():
+        return ""
+
+    # A directory on a file system that hangs is reported as a defect of the release.
+    search = in_thread(first_error)
+    await asyncio.wait([search], timeout=_LOOKUP_TIMEOUT_S)
+    return error if search.done() and isinstance(error := search.result(), str) else ""
 
 
 async def _answered(addresses: Mapping[str, str]) -> dict[str, str]:

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.setup.failover import FailoverGap, failover_gaps
-from supvisors.cli.setup.health_checks import check_command_warnings, section_check_errors
+from supvisors.cli.setup.health_checks import section_check_errors
 from supvisors.cli.setup.http_server import check_http_server
 from supvisors.cli.setup.interpreter import Suitability, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
@@ -170,11 +170,10 @@ def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) 
             auto_fence_s=0 if is_two_hosts else auto_s(settings),
         )
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
-    may_skip_checks = any(check_command_warnings(reading, rules))
     fencing = fencing_of(settings) if settings is not None else Fencing.NONE
     unsuspendable = unsuspendable_programs(reading)
     return (
-        *describe_moves(rules, kinds, may_skip_checks=may_skip_checks),
+        *describe_moves(rules, kinds),
         *describe_suspensions(rules, kinds, unsuspendable, fencing, rules.auto_fence_s),
     )
 

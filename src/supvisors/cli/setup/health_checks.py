@@ -80,6 +80,54 @@ def _problem(reading: ParsedConf, process: str, check: Check) -> tuple[str, str]
     return None
 
 
+def skipped_check_errors(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
+    """Yield an error for each command that the agent would refuse to run as root."""
+    found: dict[tuple[str, str], str] = {}
+    for process, name, argv in _commands(reading, rules):
+        if why := _why_skipped(reading, name, argv, reading.configs[process]):
+            found.setdefault((name, why), process)
+    for (name, why), process in found.items():
+        text = f"the check of {process} would be skipped: {why}"
+        hint = f"To fix that, {ROOT_HINT.format(name)}"
+        yield problem_at(reading, CHECK_PREFIX + name, "command", text, hint)
+
+
+def _commands(reading: ParsedConf, rules: ClusterRules) -> Iterator[tuple[str, str, list[str]]]:
+    """Yield the namespec, the name and the arguments of each valid `exec` check."""
+    for process in reading.configs:
+        rule = _with_own_checks(reading, process, rules.process(*process.split(":")))
+        for check in filter(None, (rule.readiness, rule.liveness)):
+            argv, _ = check_command(reading.checks, check.target)
+            if check.kind is CheckKind.EXEC and argv:
+                yield process, check.target, argv
+
+
+def _why_skipped(reading: ParsedConf, name: str, argv: list[str], config: Any) -> str:
+    is_root = _starts_as_root(reading, config) and not _agent_uid(reading) and os.geteuid() == 0
+    if not is_root or allows_root(reading.checks[name]):
+        return ""
+
+    has_other_users = any(each.uid for each in reading.configs.values())
+    return why_not_as_root(argv, *_places(reading, config), has_other_users=has_other_users)
+
+
+def _places(reading: ParsedConf, config: Any) -> tuple[str, str]:
+    """Return the working directory and the PATH of a program's `ProcessConfig`."""
+    inherited = config.options.environ_expansions.get("ENV_PATH", os.defpath)
+    start = reading.daemon.directory if reading.daemon else "."
+    directory = os.path.join(start, config.directory or "")
+    return directory, (config.environment or {}).get("PATH", inherited)
+
+
+def _agent_uid(reading: ParsedConf) -> int | None:
+    agent = reading.configs.get("supvisors:supvisors")
+    return agent.uid if agent is not None else None
+
+
+def _starts_as_root(reading: ParsedConf, config: Any) -> bool:
+    return not config.uid and value_of(reading, "supervisord", "user") in ("", "root", "0")
+
+
 def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     """Yield the warnings about `[supvisors_check:NAME]` sections."""
     hint = "Remove it. The options are command and allow_root; all times belong in the rules"
@@ -88,28 +136,19 @@ def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator
             problem = "this unknown option is ignored"
             yield problem_at(reading, CHECK_PREFIX + name, option, problem, hint)
     found: dict[tuple[str, str, str], str] = {}
-    for process, config in reading.configs.items():
-        rule = _with_own_checks(reading, process, rules.process(*process.split(":")))
-        for check in filter(None, (rule.readiness, rule.liveness)):
-            argv, _ = check_command(reading.checks, check.target)
-            if check.kind is CheckKind.EXEC and argv:
-                for problem, hint in _command_problems(reading, check.target, argv, config):
-                    found.setdefault((check.target, problem, hint), process)
+    for process, name, argv in _commands(reading, rules):
+        for problem, hint in _command_problems(reading, argv, reading.configs[process]):
+            found.setdefault((name, problem, hint), process)
     for (name, problem, hint), process in found.items():
         text = f"the check of {process} {problem}"
         yield problem_at(reading, CHECK_PREFIX + name, "command", text, hint)
 
 
 def _command_problems(
-    reading: ParsedConf, name: str, argv: list[str], config: Any
+    reading: ParsedConf, argv: list[str], config: Any
 ) -> Iterator[tuple[str, str]]:
     """Yield each problem of a command, and its hint, for a program's `ProcessConfig`."""
-    inherited = config.options.environ_expansions.get("ENV_PATH", os.defpath)
-    path = (config.environment or {}).get("PATH", inherited)
-    start = reading.daemon.directory if reading.daemon else "."
-    directory = os.path.join(start, config.directory or "")
-
-    if not _is_executable(argv[0], directory, path):
+    if not _is_executable(argv[0], *_places(reading, config)):
         yield (
             "cannot run, because its command is missing or not executable",
             "Install it, or give its absolute path",
@@ -119,8 +158,7 @@ def _command_problems(
         yield "runs without a shell, so its operators are plain arguments", "Use sh -c 'COMMAND'"
 
     # An agent that is not root cannot change to the program's user.
-    agent = reading.configs.get("supvisors:supvisors")
-    agent_uid = agent.uid if agent is not None else None
+    agent_uid = _agent_uid(reading)
     if agent_uid and config.uid not in (None, 0, agent_uid):
         yield (
             "would run as the agent's user, who has more rights than the program",
@@ -128,18 +166,8 @@ def _command_problems(
             "type of check",
         )
 
-    # The remaining problems concern programs that supervisord starts as root.
-    if config.uid or value_of(reading, "supervisord", "user") not in ("", "root", "0"):
+    if not _starts_as_root(reading, config):
         return
-
-    check_runs_as_root = not agent_uid and os.geteuid() == 0
-    if check_runs_as_root and not allows_root(reading.checks[name]):
-        has_other_users = any(each.uid for each in reading.configs.values())
-        if why := why_not_as_root(argv, directory, path, has_other_users=has_other_users):
-            yield (
-                f"is skipped, and protects nothing: {why}",
-                f"To fix that, {ROOT_HINT.format(name)}",
-            )
 
     # For example, the program's command starts with `gosu`, and that of its check does not.
     if _CHANGES_USER.search(config.command) and not _CHANGES_USER.search(f"{argv[0]} "):

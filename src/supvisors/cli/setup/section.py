@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.cli.setup.floating_ip import floating_ip_errors, floating_ip_warnings
-from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
+from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors, skipped_check_errors
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.cli.setup.supervisor_conf import ParsedConf
@@ -172,7 +172,7 @@ def _examine_all_rules(
         )
     rules = stored or ClusterRules()
     warnings = (*check_command_warnings(reading, rules), *floating_ip_warnings(reading, rules))
-    return RulesFindings(None, (), warnings)
+    return RulesFindings(None, tuple(skipped_check_errors(reading, rules)), warnings)
 
 
 def examine_rules(file: str, reading: ParsedConf | None, *more: str) -> RulesFindings:
@@ -351,6 +351,7 @@ def check_rules_files(
         errors += (
             *_autostarted_without_permit(reading, rules),
             *health_check_errors(reading, rules),
+            *skipped_check_errors(reading, stored or rules),
             *_unclear_requirements(reading, rules),
         )
         warnings += in_file_order((*mismatches, *found.warnings))

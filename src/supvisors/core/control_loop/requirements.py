@@ -160,11 +160,8 @@ class RequirementTracker:
         if host is None or not self._slots.accepts_reports(process.namespec, address.name):
             return Standing.DOWN
         is_running = process.infos[address].state is ProcessState.RUNNING
-        return process_standing(host.state, self._health(process, address), is_running=is_running)
-
-    def _health(self, process: Process, address: Address) -> HealthState:
         report = self._reports.of(process.namespec).get(address.name)
-        return report.run.health if report and report.run else HealthState.NONE
+        return process_standing(host.state, report.run if report else None, is_running=is_running)
 
     # --- queries ---------------------------------------------------------------------------
 
@@ -239,6 +236,8 @@ class RequirementTracker:
             host = self._slots.hosts.get(address.name)
             if report is not None and report.run is not None and report.run.health_reason:
                 state += f" ({report.run.health.name}: {report.run.health_reason})"
+            elif report is not None and report.run is not None and report.run.is_unchecked:
+                state += f", but its readiness check is skipped on {address.name}"
             elif host is not None and not host.accepts_starts:
                 state += f" according to the last report of {address.name}"
 

@@ -24,7 +24,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.domain.model import FAILED_HEALTH, application_of
 from supvisors.domain.rules import ApplicationRule, ProcessRule
-from supvisors.domain.runs import HealthState
+from supvisors.domain.runs import HealthState, Run
 
 #: How often entries are computed again from results that depend on other entries. Each iteration
 #: follows a chain of `requires` one step further.
@@ -72,12 +72,15 @@ def without_planned_stops(application: Application) -> Application:
     return replace(application, may_leave=())
 
 
-def process_standing(host: HostState, health: HealthState, *, is_running: bool) -> Standing:
+def process_standing(host: HostState, run: Run | None, *, is_running: bool) -> Standing:
     """Return the standing of a process that was alive, and not stopping, at its last report."""
+    health = run.health if run is not None else HealthState.NONE
     if host is HostState.LATE:
         return Standing.QUEUED  # the host may have been lost
     if host in (HostState.LOST, HostState.SHUT_DOWN) or health in FAILED_HEALTH:
         return Standing.DOWN
+    if run is not None and run.is_unchecked:
+        return Standing.DOWN  # only an operator can make its check run
     if is_running and health is not HealthState.WAITING:
         return Standing.MET
     return Standing.STARTING if host is HostState.REPORTING else Standing.DOWN

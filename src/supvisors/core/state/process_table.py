@@ -433,7 +433,7 @@ class ProcessTable:
         """Return the current health of a process on a host, or None if it is NONE."""
         report = self.reports.of_host(address.name).get(process.namespec)
         run = report.run if report is not None else None
-        if run is None or run.health is HealthState.NONE or not process.is_alive_at(address):
+        if run is None or not run.known_health or not process.is_alive_at(address):
             return None
         return HealthStatus(
             process.group, process.name, address.name, run.health, run.health_reason

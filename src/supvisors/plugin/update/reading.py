@@ -18,6 +18,7 @@ from supervisor.xmlrpc import Faults, RPCError
 from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.config.definitions import DIGEST_LENGTH, digest_of, is_same
 from supvisors.plugin.config.program_kind import kind_of
+from supvisors.plugin.config.root_checks import new_root_checks
 from supvisors.plugin.config.rule_sections import check_commands_of, check_sections_of, sections_of
 from supvisors.plugin.config.source_files import files_of
 from supvisors.plugin.config.start_mode import start_mode_of
@@ -99,6 +100,7 @@ def read_files(supervisord: Supervisor, runs: RunControl, *, is_preview: bool = 
         "damaged": list(_damaged_files(options.supvisors_files, found)),
         "rules": json.dumps(options.supvisors_sections),
         "checks": options.supvisors_check_sections,
+        "root_checks": new_root_checks(supervisord, {each.name for each in found}),
         "option_names": options.supvisors_option_names,
         "unread": options.supvisors_unread_options,
         "start_modes": {

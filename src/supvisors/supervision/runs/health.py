@@ -79,10 +79,12 @@ class HealthTracker:
                 program.is_on_test
             ):
                 program.test_failure = program.test_failure or reason
-            case CheckOutcome.PASSED if not run.has_passed:
-                self._programs.update(program, has_passed=True)
+            case CheckOutcome.PASSED if run.is_unchecked or not run.has_passed:
+                self._programs.update(program, has_passed=True, is_unchecked=False)
+            case CheckOutcome.SKIPPED if not run.has_passed:
+                self._programs.update(program, has_passed=True, is_unchecked=True)
             case CheckOutcome.WITHDRAWN if run.has_passed:
-                self._programs.update(program, has_passed=False)
+                self._programs.update(program, has_passed=False, is_unchecked=False)
             case CheckOutcome.PENDING if is_waiting and health is HealthState.WAITING:
                 self._programs.set_health(program, HealthState.WAITING, reason)
             case CheckOutcome.LATE if is_waiting:
@@ -127,7 +129,11 @@ class HealthTracker:
         if is_waiting and program.is_running and has_passed:
             self._programs.update(program, awaits_readiness=False)
 
-        has_checks = self._conditions.instruction(program.namespec).has_checks
+        instruction = self._conditions.instruction(program.namespec)
+        if run.is_unchecked and not instruction.readiness:
+            self._programs.update(program, is_unchecked=False)
+
+        has_checks = instruction.has_checks
         is_unhealthy = has_checks and run.health is HealthState.UNHEALTHY
         if run.is_failing and program.is_running and has_passed and not is_unhealthy:
             self._programs.update(program, is_failing=False)

@@ -440,7 +440,9 @@ class RunTracker:
         program.has_process = True
         program.spawned_s = self._monotonic_s()
         if self.instruction(namespec).has_checks or run.has_passed:
-            self.programs.update(program, execution=run.execution + 1, has_passed=False)
+            self.programs.update(
+                program, execution=run.execution + 1, has_passed=False, is_unchecked=False
+            )
             self.health.refresh(program)
 
     def running(self, namespec: str) -> None:
