@@ -20,7 +20,6 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.deployments import StepCommand
 from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, CauseCode, CheckOutcome, RunCommand
-from supvisors.plugin.config.root_checks import has_other_users, loaded_groups
 from supvisors.plugin.config.config_hook import (
     allows_root,
     check_command,
@@ -28,6 +27,7 @@ from supvisors.plugin.config.config_hook import (
     section_of,
 )
 from supvisors.plugin.config.host_options import has_timestamps
+from supvisors.plugin.config.root_checks import has_other_users, loaded_groups
 from supvisors.plugin.config.start_mode import is_job
 from supvisors.plugin.control.command_line import without_command_line
 from supvisors.plugin.control.fitness import ReleaseExamination

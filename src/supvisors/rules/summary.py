@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 from supvisors.domain.name_lists import abridged, in_words
 from supvisors.domain.permits import Fencing
-from supvisors.domain.rules import ApplicationRule, CheckKind, ProcessRule
+from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import FENCE_MARGIN, ProgramKind, StartMode
 from supvisors.domain.sections import StartModes
 

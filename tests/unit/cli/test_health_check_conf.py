@@ -8,10 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.setup import supervisor_conf
-from supvisors.cli.setup.config_checks import examine
 from supvisors.cli.setup.section import examine_section
-from supvisors.domain.runs import ProgramKind
-from supvisors.rules.summary import describe_moves
 from tests.support.cli.harness import BASE, write
 
 EXEC = '<liveness exec="ping"/>'

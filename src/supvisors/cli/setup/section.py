@@ -16,7 +16,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.cli.setup.floating_ip import floating_ip_errors, floating_ip_warnings
-from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors, skipped_check_errors
+from supvisors.cli.setup.health_checks import (
+    check_command_warnings,
+    health_check_errors,
+    skipped_check_errors,
+)
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.cli.setup.supervisor_conf import ParsedConf

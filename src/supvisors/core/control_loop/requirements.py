@@ -25,7 +25,7 @@ from supvisors.core.state.process import Process
 from supvisors.domain.model import ProcessState, application_of
 from supvisors.domain.notice import Notice, wait_exit_missing
 from supvisors.domain.rules import ProcessRule
-from supvisors.domain.runs import HealthState, Phase
+from supvisors.domain.runs import Phase
 
 
 class RequirementTracker:

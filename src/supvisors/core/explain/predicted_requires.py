@@ -91,9 +91,7 @@ class PredictedRequirements:
 
 def _reported(cluster: Cluster, slot: Slot) -> dict[str, Standing]:
     return {
-        host: process_standing(
-            cluster.host(host).state, run, is_running=run.phase is Phase.RUNNING
-        )
+        host: process_standing(cluster.host(host).state, run, is_running=run.phase is Phase.RUNNING)
         for host, report in slot.reports.items()
         if (run := report.run) is not None and run.phase in ACTIVE_PHASES
     }

@@ -1,4 +1,4 @@
-"""Lists the check commands that would run as root without `allow_root`, for the agent to examine."""
+"""Lists the check commands that would run as root without `allow_root`, for the agent."""
 
 from __future__ import annotations
 

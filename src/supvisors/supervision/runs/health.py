@@ -79,10 +79,11 @@ class HealthTracker:
                 program.is_on_test
             ):
                 program.test_failure = program.test_failure or reason
-            case CheckOutcome.PASSED if run.is_unchecked or not run.has_passed:
-                self._programs.update(program, has_passed=True, is_unchecked=False)
-            case CheckOutcome.SKIPPED if not run.has_passed:
-                self._programs.update(program, has_passed=True, is_unchecked=True)
+            case CheckOutcome.PASSED | CheckOutcome.SKIPPED if (
+                run.is_unchecked or not run.has_passed
+            ):
+                is_unchecked = outcome is CheckOutcome.SKIPPED
+                self._programs.update(program, has_passed=True, is_unchecked=is_unchecked)
             case CheckOutcome.WITHDRAWN if run.has_passed:
                 self._programs.update(program, has_passed=False, is_unchecked=False)
             case CheckOutcome.PENDING if is_waiting and health is HealthState.WAITING:
