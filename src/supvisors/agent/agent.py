@@ -30,8 +30,9 @@ from supvisors.agent.membership.director_role import check_director
 from supvisors.agent.membership.join import JoinService
 from supvisors.agent.network.peers import PeerBus
 from supvisors.agent.serving.alarms import Alarms
+from supvisors.agent.serving.command_log import logged
 from supvisors.agent.serving.command_runner import CommandRunner, Invocation, Reply
-from supvisors.agent.serving.control_socket import ControlSocket, command_log_fields
+from supvisors.agent.serving.control_socket import ControlSocket
 from supvisors.agent.serving.http_watch import PROBE_PERIOD_S, HttpWatch
 from supvisors.agent.serving.router import Router
 from supvisors.agent.stored_rules.rules_source import RulesSource
@@ -664,13 +665,7 @@ class Agent:
         )
 
         if by and call.method in ROUTED and ROUTED[call.method].is_mutating:
-            self._perform(
-                LogEntry(
-                    "command received on the unix socket",
-                    command_log_fields(invocation),
-                    code="command_received",
-                )
-            )
+            invocation = logged(invocation, "command received on the unix socket", self._perform)
         self._run(invocation)
 
     def _run(self, call: Invocation) -> None:
@@ -701,7 +696,9 @@ class Agent:
         health = summary.application_health if summary.master and summary.quorum else {}
         now_ms = wall_clock_ms()
         self._events.availability.observe(now_ms, health)
-        self._events.history.add_outages(now_ms, health)
+        affected = (each for problem in summary.problems for each in problem["processes"])
+        moving = (each["namespec"] for each in affected if each["is_moving"])
+        self._events.history.add_outages(now_ms, health, moving)
         port = self._config.settings.event_port if self._events.has_local_port else None
         return SummaryUpdate(summary, port, self._core.ips())
 

@@ -652,13 +652,27 @@ class DryRunBody(RisksPart, StandbysPart):
 
     `risks` describes the starts on outdated or unfit hosts. For a drain or a loss, `standbys` has
     those of the host's applications, and `warnings` names the applications that would fence
-    themselves without the host. All three are omitted if they would be empty.
+    themselves without the host. For a stop, `warnings` names the running processes that require
+    the stopped ones. For a loss, `reduced` lists the processes that would lose their
+    copy there and keep the others. All four are omitted if they would be empty.
     """
 
+    reduced: NotRequired[list[str]]
     steps: list[PlannedCommandBody]
     down: list[str]
     problems: list[str]
     notes: list[str]
+
+
+class DependenciesBody(TypedDict):
+    """How some programs or applications depend on each other.
+
+    `steps` has their names in start order. Those of one step can start together. `required_by`
+    lists the other running processes that require any of them.
+    """
+
+    steps: list[list[str]]
+    required_by: list[str]
 
 
 class OutputBody(TypedDict):

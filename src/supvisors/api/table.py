@@ -137,6 +137,7 @@ class CommandSpec:
 _ADDRESS = Parameter("name", str, "The name of a host in the cluster.")
 _APPLICATION = Parameter("name", str, "The name of an application.")
 _EITHER = Parameter("name", str, "An application name, a process as `group:name`, or `group:*`.")
+_NAMES = Parameter("names", str, "Applications or processes, separated by commas.")
 _PROCESS = Parameter("namespec", str, "A process, as `group:name`.")
 _PROCESSES = Parameter("namespec", str, "A process as `group:name`, or a whole group as `group:*`.")
 _STRATEGY = Parameter(
@@ -373,7 +374,7 @@ _ROWS: Final = (
                 routing=Routing.LOCAL, details="This needs the Supvisors HTTP server."),
     CommandSpec("drain", _OPERATE, "POST /addresses/{name}/drain",
                 "Move a host's managed programs to other hosts, and start no new ones on it.",
-                (_ADDRESS, _WAIT)),
+                (_ADDRESS, _WAIT), details="Separate several hosts with commas."),
     CommandSpec("examine_host", _OPERATE, "POST /addresses/{name}/examine",
                 "Make a host examine the files and the users of its failover programs.",
                 (_ADDRESS,), results.ExaminationBody,
@@ -546,10 +547,13 @@ _ROWS: Final = (
                 (_STRATEGY,), results.DryRunBody),
     CommandSpec("plan_drain", _WATCH, "GET /plans/drain/{name}",
                 "Preview the steps of draining a host, without changing anything.",
-                (_ADDRESS,), results.DryRunBody),
+                (_ADDRESS,), results.DryRunBody, details="Separate several hosts with commas."),
     CommandSpec("plan_loss", _WATCH, "GET /addresses/{name}/loss",
                 "Preview what would happen if a host were lost.",
                 (_ADDRESS,), results.DryRunBody),
+    CommandSpec("get_dependencies", _WATCH, "GET /dependencies",
+                "Return the start order of some programs, and the programs that require them.",
+                (_NAMES,), results.DependenciesBody),
     CommandSpec("get_dump", _WATCH, "GET /debug/dump",
                 "Return the input from which starts and stops are decided, as TOML.", (), str),
     # --- the HTTP server

@@ -67,7 +67,7 @@ INDEX: Final = {
         "cluster": ("commands.cluster",
             "Add, remove, update, check, restart or shut down hosts.", False),
         "drain": ("commands.drain",
-            "Move programs off a host, for example before maintenance.", True),
+            "Move programs off a host, for example before maintenance.", False),
         "undrain": ("commands.drain",
             "Allow programs to start on a drained host again.", True),
         "pause": ("commands.pause",

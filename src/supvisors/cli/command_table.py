@@ -85,5 +85,5 @@ def load_command(name: str) -> click.Command:
     if COMMANDS[name].several:
         from supvisors.cli.remote.several import accept_several
 
-        accept_several(command)
+        accept_several(command, is_start=name in ("start", "restart"))
     return command

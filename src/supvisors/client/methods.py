@@ -501,6 +501,10 @@ class CommandMethods:
         """Preview what would happen if a host were lost."""
         return cast("results.DryRunBody", self._call("plan_loss", name))
 
+    def get_dependencies(self, names: str) -> results.DependenciesBody:
+        """Return the start order of some programs, and the programs that require them."""
+        return cast("results.DependenciesBody", self._call("get_dependencies", names))
+
     def get_dump(self) -> str:
         """Return the input from which starts and stops are decided, as TOML."""
         return cast("str", self._call("get_dump"))
@@ -624,6 +628,7 @@ class AsyncCommandMethods:
     plan_conciliate = _async(CommandMethods.plan_conciliate)
     plan_drain = _async(CommandMethods.plan_drain)
     plan_loss = _async(CommandMethods.plan_loss)
+    get_dependencies = _async(CommandMethods.get_dependencies)
     get_dump = _async(CommandMethods.get_dump)
     get_hooks = _async(CommandMethods.get_hooks)
     test_hook = _async(CommandMethods.test_hook)

@@ -21,6 +21,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
     SupvisorsStatus,
+    application_of,
     namespec,
 )
 from supvisors.domain.runs import STABLE_S
@@ -105,6 +106,9 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     ),
     "rules_applied": _Template("operator", "", "new rules applied"),
     "command_received": _Template("operator", "{by}", "requested {command}", "request #{request}"),
+    "command_failed": _Template(
+        "operator", "{by}", "got an error for {command}", "{why} (#{request})", is_failure=True
+    ),
     "host_added": _Template(
         "operator", "{address}", "was added to the cluster", "requested on {by}"
     ),
@@ -231,8 +235,15 @@ class SystemHistory:
             case Publish(SupvisorsStatus(state)) if state not in _STARTING_UP:
                 self._has_started_up = True
 
-    def add_outages(self, now_ms: int, health: Mapping[str, str]) -> None:
-        """Add an entry for each outage that has ended. `health` is empty while it is unknown."""
+    def add_outages(
+        self, now_ms: int, health: Mapping[str, str], moving: Iterable[str] = ()
+    ) -> None:
+        """Add an entry for each outage that has ended.
+
+        Args:
+            health: it is empty while it is unknown.
+            moving: the processes of a lost host that have yet to work on their new host.
+        """
         # An application is also Down before its first start after a boot, which is no outage.
         if not self._has_started_up:
             return
@@ -245,6 +256,9 @@ class SystemHistory:
 
         # An operator has started the service again, and it has yet to pass its readiness check.
         down += [name for name in before if health.get(name) == HealthLevel.PROGRESSING]
+
+        # Its database works, but its web server still waits for an init job.
+        down += before.keys() & map(application_of, moving)
         self._down_since_ms = {name: before.get(name, now_ms) for name in down}
         for name, since_ms in before.items():
             if name in health and name not in self._down_since_ms:

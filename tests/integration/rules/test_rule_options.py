@@ -197,7 +197,7 @@ def test_a_skipped_check_is_rejected_and_holds_back_only_the_programs_that_requi
         host.ctl("update")
     rpc = hosts.by_name["alpha"].rpc().supvisors
     wait_for(lambda: starts(tmp_path, "db"), hosts.logs)
-    wait_for(lambda: "its readiness check is skipped" in rpc.why("api:api")["why"], hosts.logs)
+    wait_for(lambda: "its readiness check is skipped" in str(rpc.why("api:api")), hosts.logs)
     assert not starts(tmp_path, "api")
 
     write(hosts, f"{text}allow_root = true\n")

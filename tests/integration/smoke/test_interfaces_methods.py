@@ -72,6 +72,7 @@ INFORMS: Final = [
     (Call("plan_restart", ("app:*", "", "", "", 1), "what-if restart app --rolling 1"), "app:base"),
     (Call("plan_drain", ("alpha",), "what-if drain alpha"), "app:base"),
     (Call("plan_loss", ("alpha",), "what-if loss alpha"), "is the master"),
+    (Call("get_dependencies", ("app:base,app",), "start app:base app:base"), "app:base"),
     (Call("get_dump", (), "debug dump"), "app:base"),
     (Call("get_host_statistics", ("alpha",), "stats alpha --json"), "memory_total_bytes"),
     (Call("get_process_statistics", ("alpha",), "stats alpha"), "app:base"),

@@ -11,6 +11,7 @@ import { clusterSummary, freshness, isJoined } from "../state/cluster";
 import { useQuery } from "../state/query";
 import type { Action } from "./catalogue";
 import { SentCommands, sendCommand } from "./commands";
+import { Dependents } from "./Dependents";
 import { CommandIcon, isDestructive } from "./look";
 
 /** The action requested by a keyboard shortcut. Links never trigger one, as they are untrusted. */
@@ -164,6 +165,9 @@ function Buttons({ action, off, end }: ConfirmationProps) {
 }
 
 function InPlace(props: ConfirmationProps) {
+  const { action } = props;
+  const stopped = action.command === "stop_programs" ? { names: action.params.name } : null;
+  const dependencies = useQuery("get_dependencies", stopped);
   const box = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const before = document.activeElement as HTMLElement | null;
@@ -186,6 +190,7 @@ function InPlace(props: ConfirmationProps) {
       <p id="follows">
         {props.action.consequence ?? "The process starts on a host that its rule allows."}
       </p>
+      <Dependents found={dependencies.value} />
       <Buttons {...props} />
     </div>
   );

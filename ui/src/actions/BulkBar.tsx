@@ -1,15 +1,16 @@
 // Runs one action on all selected rows of a table, with one confirmation and a result for each.
 import { type Signal, signal } from "@preact/signals";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { Dialog } from "../components/Dialog";
 import { Steps } from "../components/plans";
 import type { TableSpec } from "../components/tableSpec";
 import { Answered, State } from "../components/text";
 import { formatNumber, pluralize } from "../state/format";
 import { useQuery } from "../state/query";
-import { disabledReason, isDeliberate } from "./ActionBar";
+import { ActionDialog, disabledReason, isDeliberate } from "./ActionBar";
 import type { Action } from "./catalogue";
-import { type Result, resultOf } from "./commands";
+import { type Result, resultOf, sendCommand } from "./commands";
+import { Dependents } from "./Dependents";
 import { CommandIcon, isDestructive } from "./look";
 
 /** The server allows 40 requests at a time, which streams and queries share. */
@@ -41,7 +42,8 @@ function itemOf(spec: TableSpec, name: string, label: string): Item {
   return { name, action, off: disabledReason(action) };
 }
 
-async function start(spec: TableSpec, title: string, items: Item[]): Promise<void> {
+/** `steps` has the names in the order of sending. A step begins when the previous one has ended. */
+async function start(spec: TableSpec, title: string, items: Item[], steps: string[][]) {
   const run: Run = { title, results: new Map(), isCancelled: false };
   const report = (name: string, result: Result) => {
     run.results.set(name, result);
@@ -50,8 +52,7 @@ async function start(spec: TableSpec, title: string, items: Item[]): Promise<voi
   runs.set(spec.kind, run);
   for (const { name, off } of items)
     run.results.set(name, off ? ["rest", "skipped", off] : WAITING);
-  const queue = items.filter(({ off }) => !off).values();
-  const work = async () => {
+  const work = async (queue: Iterable<Item>) => {
     for (const { name, action } of queue) {
       // The row may have changed, or the connection broken, while it was waiting.
       const off = run.isCancelled ? "you cancelled it" : itemOf(spec, name, action.label).off;
@@ -59,7 +60,13 @@ async function start(spec: TableSpec, title: string, items: Item[]): Promise<voi
       if (!off) report(name, await resultOf(action));
     }
   };
-  await Promise.all(Array.from({ length: items[0]?.action.isSerial ? 1 : COMMANDS_MAX }, work));
+  const stepOf = new Map(steps.flatMap((names, step) => names.map((name) => [name, step])));
+  const sent = items.filter(({ off }) => !off);
+  const byStep = Map.groupBy(sent, ({ name }) => stepOf.get(name) ?? 0);
+  for (const [, members] of [...byStep].sort(([a], [b]) => a - b)) {
+    const queue = members.values();
+    await Promise.all(Array.from({ length: COMMANDS_MAX }, () => work(queue)));
+  }
 }
 
 function Preview({ dryRun: [command, params] }: { dryRun: NonNullable<Action["dryRun"]> }) {
@@ -79,21 +86,35 @@ const More = ({ count }: { count: number }) =>
 interface ConfirmProps {
   spec: TableSpec;
   items: Item[];
-  end: (title?: string) => void;
+  /** Called without an argument on cancel. */
+  end: (confirmed?: { title: string; steps: string[][] }) => void;
 }
 
 function Confirm({ spec, items, end }: ConfirmProps) {
   const sent = items.filter(({ off }) => !off);
   const skipped = items.filter(({ off }) => off);
-  const { label, command, isSerial } = (items[0] as Item).action;
+  const { label, command } = (items[0] as Item).action;
+  const isStop = command === "stop_programs";
+  const isOrdered = command.endsWith("_programs") && sent.length > 0;
+  const names = sent.map(({ name }) => name).join();
+  const { value, problem } = useQuery("get_dependencies", isOrdered ? { names } : null);
+  const steps = (isStop ? value?.steps.toReversed() : value?.steps) ?? [];
+  const [isConfirmed, setConfirmed] = useState(false);
   const title = `${label} ${pluralize(sent.length, ...spec.nouns)}`;
+  // A quick click must not send the commands before their order is known.
+  useLayoutEffect(() => {
+    if (isConfirmed && (!isOrdered || value || problem)) end({ title, steps });
+  }, [isConfirmed, value, problem]);
   return (
     <Dialog title={`${title}?`} close={() => end()}>
       <p>
-        The commands are sent {isSerial ? "one" : COMMANDS_MAX} at a time, while this tab stays
-        open. If one fails, the others are still sent.
+        The commands are sent {COMMANDS_MAX} at a time
+        {isOrdered && `, in ${isStop ? "reverse " : ""}start order`}, while this tab stays open. If
+        one fails, the others are still sent.
         {skipped.length > 0 && ` Skipped: ${pluralize(skipped.length, ...spec.nouns)}.`}
       </p>
+      {problem && <p class="problem">The start order is unknown: {problem}</p>}
+      {isStop && <Dependents found={value} />}
       <ul class="scroll preview bulk-items" tabIndex={0} aria-label="Selected rows">
         {[...sent, ...skipped].slice(0, LISTED_MAX).map(({ name, action, off }) => (
           <li key={name}>
@@ -112,7 +133,7 @@ function Confirm({ spec, items, end }: ConfirmProps) {
           type="button"
           class={isDestructive(command) ? "danger" : "primary"}
           aria-disabled={!sent.length}
-          onClick={(event) => sent.length && isDeliberate(event) && end(title)}
+          onClick={(event) => sent.length && isDeliberate(event) && setConfirmed(true)}
         >
           {title}
         </button>
@@ -186,6 +207,8 @@ export function BulkBar({ spec, selection }: BulkBarProps) {
   const run = runs.get(spec.kind);
   const isBusy = !!run && [...run.results.values()].some(isOpen);
   const names = [...selection.value];
+  const allowed = items?.filter(({ off }) => !off) ?? [];
+  const combined = allowed[0]?.action.forSeveral?.(allowed.map(({ name }) => name));
   const button = (label: string) => {
     const { command, params } = itemOf(spec, names[0] as string, label).action;
     const off = isBusy ? "wait for the previous bulk action" : whyNone(spec, names, label);
@@ -240,14 +263,24 @@ export function BulkBar({ spec, selection }: BulkBarProps) {
           </button>
         </div>
       )}
-      {items && (
+      {combined && (
+        <ActionDialog
+          action={combined}
+          off={disabledReason(combined)}
+          end={(confirmed) => {
+            setItems(null);
+            if (confirmed) sendCommand(confirmed, spec.place ?? "row");
+          }}
+        />
+      )}
+      {items && !combined && (
         <Confirm
           spec={spec}
           items={items}
-          end={(title) => {
+          end={(confirmed) => {
             setItems(null);
-            showResults(!!title);
-            if (title) start(spec, title, items);
+            showResults(!!confirmed);
+            if (confirmed) start(spec, confirmed.title, items, confirmed.steps);
           }}
         />
       )}

@@ -2,9 +2,9 @@
 import { computed } from "@preact/signals";
 import type { DryRun, Outcome, ParamsOf, Returning, Why } from "../api/types";
 import { applications, clusterSummary, hosts, processes, revision, seenBy } from "../state/cluster";
-import { copiesOf, isReachable, managed, members } from "../state/copies";
+import { copiesOf, hasSeveralCopies, isReachable, managed, members } from "../state/copies";
 import { formatList, isOwn } from "../state/format";
-import { intents } from "../state/summary";
+import { intents, isPaused } from "../state/summary";
 
 type Call = {
   [C in Returning<Outcome>]: {
@@ -32,8 +32,8 @@ type Untitled = Call & {
   dryRun?: { [C in Returning<DryRun>]: readonly [C, ParamsOf<C>] }[Returning<DryRun>];
   /** The text that the user must type to confirm. */
   phrase?: string;
-  /** In a bulk action, each command must finish before the next one is sent. */
-  isSerial?: boolean;
+  /** Returns the one action that replaces this one on each of several rows. */
+  forSeveral?: (names: string[]) => Action;
   /** The button is behind "More". */
   isRare?: boolean;
   /** Why the action is currently disabled. */
@@ -56,6 +56,8 @@ const about = (target: string, actions: Untitled[]): Action[] =>
 export const builtInReason = (name: string) =>
   isOwn(name) && "this program is part of Supvisors; use supervisorctl on its host";
 
+export const RESUMES =
+  "It fails over again. Programs that are down start, and it leaves drained hosts.";
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";
 
 const onThisHost = () => ({
@@ -121,8 +123,7 @@ function moveAction(namespec: string): Untitled {
       disabledProcessReason(namespec) ||
       (!places.length && NOT_RUNNING) ||
       (!managed.value.has(namespec.split(":")[0] ?? "") && "the process is not managed") ||
-      (Math.max(places.length, copiesOf(namespec).expected ?? 0) > 1 &&
-        "the process has several copies"),
+      (hasSeveralCopies(namespec) && "the process has several copies"),
   };
 }
 
@@ -209,9 +210,15 @@ export function processActions(
   return unless(processOff(namespec), actions);
 }
 
-/** The actions of a table row. Each has a preview, as no detail panel explains the process. */
-export function processRowActions(namespec: string): Action[] {
+/**
+ * The actions of a table row. Each has a preview, as no detail panel explains the process.
+ * In the table of one `host`, they leave the copies on other hosts alone.
+ */
+export function processRowActions(namespec: string, host?: string): Action[] {
+  const ofCopy = host && hasSeveralCopies(namespec) ? copyActions(namespec, host) : [];
   return processActions(namespec, false).map((action) => {
+    const onHost = ofCopy.find(({ label }) => label === action.label);
+    if (onHost) return onHost;
     const verb = VERBS.find((each) => action.command === `${each}_programs`);
     return verb
       ? { ...action, dryRun: [`plan_${verb}`, { ...action.params, name: namespec }] }
@@ -250,7 +257,9 @@ export function copyActions(namespec: string, address: string): Action[] {
       label: "Stop",
       ...control("stop", params),
       off: (expected < 2 || isHeld) && absent,
-      consequence: "This copy stops. Other copies keep running.",
+      consequence: isReachable(address)
+        ? "The copy on this host stops. Other copies keep running."
+        : `Only the copy on this host stops, when ${address} returns. Other copies keep running.`,
     },
   ]);
   return unless(processOff(namespec), [
@@ -262,16 +271,12 @@ export function copyActions(namespec: string, address: string): Action[] {
 /** Pauses an application, or resumes it if it is paused. */
 function pauseAction(name: string): Untitled {
   const params = { applications: name };
-  const isPaused = clusterSummary.value.warning_details.some(
-    ({ code, subject }) => code === "application_paused" && subject === `application:${name}`,
-  );
-  if (isPaused) {
+  if (isPaused(name)) {
     return {
       label: "Resume",
       command: "resume",
       params,
-      consequence:
-        "It fails over again. Programs that are down start, and it leaves drained hosts.",
+      consequence: RESUMES,
     };
   }
   return {
@@ -330,22 +335,28 @@ export function applicationActions(name: string): Action[] {
   return unless(off, actions);
 }
 
+/** Drains hosts together, so that no program moves from one of them to another. */
+function drainAction(names: string[]): Action {
+  const params = { name: names.join() };
+  const [these, them] = names.length > 1 ? ["these hosts", "them"] : ["this host", "it"];
+  return {
+    label: "Drain",
+    title: `Drain ${formatList(names)}`,
+    command: "drain",
+    params,
+    dryRun: ["plan_drain", params],
+    forSeveral: drainAction,
+    consequence: `Managed programs are moved off ${these}, and none starts on ${them} until you undrain ${them}.`,
+  };
+}
+
 export function hostActions(name: string): Action[] {
   const params = { name };
   const isDrained = intents.value.has(`address ${name}`);
   const isFenced = clusterSummary.value.fenced.includes(name);
   const own = name === seenBy.value && "a host cannot fence itself; use the web UI of another host";
   return about(name, [
-    {
-      label: "Drain",
-      command: "drain",
-      params,
-      off: isDrained && "the host is already drained",
-      dryRun: ["plan_drain", params],
-      isSerial: true,
-      consequence:
-        "Managed programs are moved off this host, and none starts on it until you undrain it.",
-    },
+    { ...drainAction([name]), off: isDrained && "the host is already drained" },
     { label: "Undrain", command: "undrain", params, off: !isDrained && "the host is not drained" },
     {
       label: "Fence",

@@ -6,8 +6,8 @@ import { perform } from "../api/socket";
 import type { Plan, Results } from "../api/types";
 import { progressText } from "../components/plans";
 import { State } from "../components/text";
-import { clusterState, clusterSummary, isJoined } from "../state/cluster";
-import type { Tone } from "../state/format";
+import { clusterState, clusterSummary, isJoined, processes } from "../state/cluster";
+import { formatList, isOwn, type Tone } from "../state/format";
 import type { Action } from "./catalogue";
 
 export type Result = [tone: Tone, word: string, detail: string];
@@ -43,8 +43,20 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
 }
 
 /** Sends a command, and describes its outcome. */
-export const resultOf = ({ command, params }: Action): Promise<Result> =>
-  perform(command, params).then(answered, refused);
+export async function resultOf(action: Action): Promise<Result> {
+  const result = await perform(action.command, action.params).then(answered, refused);
+  return action.command === "drain" ? withStaying(result, action.params.name) : result;
+}
+
+/** Adds what still runs on drained hosts, which a reboot would interrupt. */
+function withStaying([tone, word, detail]: Result, hosts: string): Result {
+  const drained = hosts.split(",");
+  const isThere = (name: string) =>
+    !isOwn(name) && processes.peek(name)?.body.addresses.some((host) => drained.includes(host));
+  const staying = word === "done" ? processes.names.peek().filter(isThere) : [];
+  const text = staying.length ? `still running there: ${formatList(staying, 10)} · ` : "";
+  return [tone, word, text + detail];
+}
 
 function endOf({ command }: Action, streamBefore: string): string | false {
   const { conflicts, plans, stream } = clusterSummary.value;
@@ -79,7 +91,8 @@ function refused({ fault, message }: ApiError): Result {
 function isPlanOf({ command, params }: Action, plan: Plan): boolean {
   if (command === "conciliate") return plan.cause === "conflict";
   if (command === "scale") return plan.cause === command;
-  if (command === "drain") return plan.cause === command && plan.address === params.name;
+  if (command === "drain")
+    return plan.cause === command && params.name.split(",").includes(plan.address);
   const target = "name" in params ? params.name : "namespec" in params && params.namespec;
   const isTarget = (name: string) =>
     [name, name.replace(/:.*/, ""), name.replace(/:.*/, ":*")].some((each) => each === target);

@@ -1,6 +1,6 @@
 // Turns the commands that the server suggests for a problem into actions with a confirmation.
 import type { ClusterProblem, Command } from "../api/types";
-import { type Action, hostActions, processActions } from "./catalogue";
+import { type Action, hostActions, processActions, RESUMES } from "./catalogue";
 
 type Confirmation = Partial<Pick<Action, "consequence" | "dryRun" | "phrase">>;
 
@@ -22,6 +22,13 @@ function confirmationOf(command: Command, params: Record<string, unknown>): Conf
           : "All processes stop before the first one starts again.",
         dryRun: ["plan_restart", { name, address }],
       };
+    case "stop_programs":
+      return {
+        consequence: "The process stays stopped until an operator starts it.",
+        dryRun: ["plan_stop", { name, address }],
+      };
+    case "resume":
+      return { consequence: RESUMES };
     case "keep_copy":
       return {
         consequence: `${namespec} keeps running on ${address}. All other copies stop.`,

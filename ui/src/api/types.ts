@@ -90,6 +90,8 @@ export interface ProcessEvent {
 }
 
 export interface Gap {
+  /** Unix time in ms. Only a gap in the history has it. */
+  t?: number;
   header: string;
   from: number | null;
   to: number | null;

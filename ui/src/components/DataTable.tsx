@@ -153,6 +153,13 @@ export function DataTable({ spec, label, keys, scope, empty, isMain }: DataTable
   useLayoutEffect(() => {
     if (selection.peek().size) selection.value = new Set();
   }, [scope]);
+  // A row also leaves a filter by changing its state.
+  useLayoutEffect(() => {
+    if (!selection.peek().size) return;
+    const listed = new Set(keys);
+    const kept = [...selection.peek()].filter((name) => listed.has(name));
+    if (kept.length < selection.peek().size) selection.value = new Set(kept);
+  }, [keys]);
   const toggle = useCallback((name: string, isRange: boolean) => {
     const { shown } = rows.current;
     const next = new Set(selection.peek());

@@ -7,7 +7,7 @@ import {
   RefreshCw,
   TriangleAlert,
 } from "lucide-preact";
-import { applicationState } from "../state/summary";
+import { applicationState, isPaused } from "../state/summary";
 import "./HealthBadge.css";
 
 const ICONS = {
@@ -31,6 +31,19 @@ export function HealthBadge({ status }: { status: keyof typeof ICONS | undefined
   );
 }
 
+export function PauseMark({ application }: { application: string }) {
+  return isPaused(application) ? (
+    <span class="mark" title={`${application} does not fail over until it is resumed`}>
+      paused
+    </span>
+  ) : null;
+}
+
 export function ApplicationState({ name }: { name: string }) {
-  return <HealthBadge status={applicationState(name)} />;
+  return (
+    <>
+      <HealthBadge status={applicationState(name)} />
+      <PauseMark application={name} />
+    </>
+  );
 }

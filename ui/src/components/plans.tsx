@@ -17,6 +17,9 @@ export function Steps({ run }: { run: DryRun }) {
       {run.down.length > 0 && (
         <p class="problem">Not running afterwards: {formatList(run.down, 20)}</p>
       )}
+      {run.reduced && (
+        <p class="problem">One copy fewer afterwards: {formatList(run.reduced, STEPS_MAX)}</p>
+      )}
       {run.steps.length ? (
         <table>
           <thead>

@@ -1,54 +1,19 @@
 // The copies of one process: a row for each host that has the program, with actions on that copy.
-import { useComputed, useSignal } from "@preact/signals";
+import { useSignal } from "@preact/signals";
 import { useMemo } from "preact/hooks";
 import { copyActions } from "../actions/catalogue";
 import type { HostFacts } from "../api/types";
+import { CopyState, useCopies } from "../components/CopyState";
 import { DataTable } from "../components/DataTable";
 import { usageColumns } from "../components/figures";
 import type { TableSpec } from "../components/tableSpec";
-import { Answered, Name, State } from "../components/text";
-import { health, hosts, processes, recentEntries, revision } from "../state/cluster";
-import { byName, toneOf, worstHealth } from "../state/format";
-import { useQuery } from "../state/query";
-import { intents, suspensionOf } from "../state/summary";
+import { Answered, Name } from "../components/text";
+import { processes } from "../state/cluster";
+import { byName } from "../state/format";
 import { processMeter } from "../state/usage";
 
-/** The states in which a host is listed in the `addresses` of a process. */
-const PRESENT_STATES = ["STARTING", "RUNNING", "BACKOFF", "STOPPING"];
-
-/** The facts are polled and the process status is live, so the status has precedence. */
-function CopyState({ namespec, facts }: { namespec: string; facts: HostFacts | undefined }) {
-  if (!facts) return <State name="removed" />;
-  const { address, expected } = facts;
-  if (hosts.get(address)?.statename !== "RUNNING")
-    return <State name="host unreachable" tone="unknown" />;
-  const { addresses = [], statename: merged } = processes.get(namespec)?.body ?? {};
-  const statename = (addresses.join() === address && merged) || facts.statename;
-  if (addresses.includes(address) !== PRESENT_STATES.includes(statename))
-    return <State name="updating" tone="unknown" />;
-  const checks = health.get(namespec)?.filter((each) => each.address === address);
-  const shown = suspensionOf(namespec, address)
-    ? "SUSPENDED"
-    : worstHealth(statename, checks)?.statename;
-  if (shown) return <State name={`${statename} (${shown.toLowerCase()})`} tone={toneOf(shown)} />;
-  const isHeld = intents.value.has(`process ${namespec} ${address}`);
-  return (
-    <>
-      <State name={statename} tone={toneOf(statename, expected)} />{" "}
-      {isHeld && <span class="mark">kept stopped</span>}
-    </>
-  );
-}
-
 export function Copies({ namespec }: { namespec: string }) {
-  const process = processes.get(namespec);
-  // A change of one copy always produces an event, but may leave the process status as it was.
-  const event = useComputed(() => {
-    void revision.value;
-    return recentEntries.findLast(({ who }) => who === namespec);
-  }).value;
-  const version = useMemo(() => [process, event], [process, event]);
-  const answer = useQuery("get_process_facts", { namespec }, { everyMs: 5000, version });
+  const answer = useCopies(namespec);
   const facts = useSignal(new Map<string, HostFacts>());
   const keys = useMemo(() => {
     facts.value = new Map(answer.value?.map((each) => [each.address, each]));

@@ -1,34 +1,8 @@
 // One line of the log viewer, with its source, colours and search matches.
 import { Component, type ComponentChildren } from "preact";
-import { coloursOf } from "./ansi";
 import { type Line, truncatedText } from "./buffer";
+import { displayOf } from "./display";
 import { divide } from "./matches";
-import { jsonTokens } from "./structure";
-
-const DECORATIONS = ["bold", "dim", "italic", "underline", "strikethrough"];
-/** A JSON line with more tokens is shown as plain text, because each token needs a DOM element. */
-const TOKENS_MAX = 600;
-
-interface Part {
-  start: number;
-  class?: string;
-  style?: ReturnType<typeof coloursOf>;
-  replacement?: string;
-}
-
-function partsOf(line: Line, formatsJson: boolean): Part[] {
-  const tokens = line.isJson && formatsJson ? jsonTokens(line.text) : [];
-  if (tokens.length && tokens.length <= TOKENS_MAX)
-    return tokens.map((token) => ({ ...token, class: `json-${token.kind}` }));
-  const runs = line.runs.map(({ start, style }) => ({
-    start,
-    style: style && coloursOf(style),
-    class: DECORATIONS.filter((name) => style?.decorations.includes(name))
-      .map((name) => `ansi-${name}`)
-      .join(" "),
-  }));
-  return [{ start: 0 }, ...runs];
-}
 
 interface RowProps {
   line: Line;
@@ -46,15 +20,14 @@ export class Row extends Component<RowProps> {
   }
 
   render({ line, label, hue, matches = [], formatsJson }: RowProps): ComponentChildren {
-    const { source, address, text } = line;
-    const parts = partsOf(line, formatsJson).map((part, index, all) => {
+    const { source, address } = line;
+    const { text, parts: displayed } = displayOf(line, formatsJson);
+    const parts = displayed.map((part, index, all) => {
       const end = all[index + 1]?.start ?? text.length;
-      const content =
-        part.replacement ??
-        divide(text, part.start, end, matches).map((piece, place) =>
-          place % 2 && piece ? <mark>{piece}</mark> : piece || null,
-        );
-      return content && (part.class || part.style) ? (
+      const content = divide(text, part.start, end, matches).map((piece, place) =>
+        place % 2 && piece ? <mark>{piece}</mark> : piece || null,
+      );
+      return end > part.start && (part.class || part.style) ? (
         <span class={part.class || undefined} style={part.style}>
           {content}
         </span>

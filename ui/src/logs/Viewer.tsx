@@ -8,12 +8,15 @@ import { Choice, Sentence } from "../components/text";
 import { hosts } from "../state/cluster";
 import { formatList, formatNumber, pluralize } from "../state/format";
 import { go, linkTo, linkWith, query } from "../state/route";
-import { asText, droppedText, type Line } from "./buffer";
+import { asText, droppedText, KEEPING_LOGS, type Line } from "./buffer";
 import { Row } from "./Row";
 import { Scroller } from "./Scroller";
 import { Search } from "./search";
+import { preloadSearcher } from "./searcher";
+import { PROCESSES_MAX } from "./selection";
 import { LogStreams } from "./streams";
-import { LEVELS, type Level } from "./structure";
+import { LEVELS } from "./structure";
+import { useTargets } from "./targets";
 import "./Viewer.css";
 
 /** The server polls a log at the same rate. */
@@ -69,16 +72,18 @@ interface ViewerProps {
 }
 
 function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
-  const { channel = "", on = "" } = query.value;
-  const [find, setFind] = useState("");
-  const [isRegex, setRegex] = useState(false);
-  const [level, setLevel] = useState<Level>("");
+  const { channel = "", on = "", search: find = "", regex } = query.value;
+  const isRegex = !!regex;
+  const level = LEVELS.find((each) => each === query.value.level) ?? "";
+  const formatsJson = !jsonFormat.value;
+  const copies = useTargets(namespecs, on);
+  const targets = copies.slice(0, PROCESSES_MAX);
   const [isPaused, setPaused] = useState(false);
   const [isAway, setAway] = useState(false);
   const [isSelecting, setSelecting] = useState(false);
   const render = useThrottledRender();
 
-  const streams = useMemo(() => new LogStreams(on, render), [on]);
+  const streams = useMemo(() => new LogStreams(render), []);
   const { buffer } = streams;
   // Callbacks must read the lines through these references. Hooks keep the callbacks of earlier
   // renders, which would otherwise keep the dropped lines in memory.
@@ -89,12 +94,15 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
     setAway(false);
     if (isSelecting) getSelection()?.removeAllRanges();
   };
-  useLayoutEffect(() => () => streams.select([], []), [streams]);
   useLayoutEffect(() => {
-    streams.select(namespecs, channel ? [channel] : ["stdout", "stderr"]);
+    preloadSearcher();
+    return () => streams.select([], []);
+  }, []);
+  useLayoutEffect(() => {
+    streams.select(targets, channel ? [channel] : ["stdout", "stderr"]);
     resume();
     render();
-  }, [streams, channel, namespecs.join(" ")]);
+  }, [channel, JSON.stringify(targets)]);
 
   // The buffer keeps filling while the display is paused.
   const isHeld = isPaused || isAway || isSelecting;
@@ -107,8 +115,8 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
   const { lines: all, dropped, received } = shown.current;
 
   const search = useMemo(
-    () => (find ? new Search(find, isRegex, render) : undefined),
-    [find, isRegex, streams],
+    () => (find ? new Search(find, isRegex, formatsJson, render) : undefined),
+    [find, isRegex, formatsJson],
   );
   useLayoutEffect(() => () => search?.stop(), [search]);
   useLayoutEffect(() => search?.update(shown.current.lines), [search, all]);
@@ -119,10 +127,14 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
     const levels = LEVELS.slice(LEVELS.indexOf(level));
     if (!level && !filter) return shown.current.lines;
     return shown.current.lines.filter(
-      (line) => line.isNote || (levels.includes(line.level) && (!filter || filter.matchesOf(line))),
+      (line) => (line.isNote || levels.includes(line.level)) && (!filter || filter.matchesOf(line)),
     );
   }, [all, level, filter, filter?.searchedKey]);
   const lines = visible.current;
+  const unrated = useMemo(
+    () => (level ? shown.current.lines.filter((line) => !line.level && !line.isNote).length : 0),
+    [all, level],
+  );
 
   // Processes of one application are labelled without its name.
   const prefix = `${namespecs[0]?.split(":")[0]}:`;
@@ -150,16 +162,19 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         label={labelOf(line.source.namespec)}
         hue={namespecs.indexOf(line.source.namespec) % HUES}
         matches={filter?.matchesOf(line)}
-        formatsJson={!jsonFormat.value}
+        formatsJson={formatsJson}
       />
     );
   };
 
-  const places = formatList([...new Set(buffer.addresses.values())]);
+  const places = formatList(streams.hosts);
   const isSearching = filter && filter.searchedKey < (all.at(-1)?.key ?? 0);
   const waiting = buffer.received - received;
   let empty = "No line matches.";
-  if (!all.length) empty = streams.isLoading ? "Loading…" : `There is no output on ${places} yet.`;
+  if (!all.length)
+    empty = streams.isLoading
+      ? "Loading…"
+      : `There is no output on ${places} yet.${on && ` ${KEEPING_LOGS}`}`;
   else if (isSearching) empty = "No line matches so far.";
 
   return (
@@ -173,13 +188,14 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
             aria-invalid={!!search?.problem}
             placeholder={isRegex ? "Regular expression" : "Search"}
             spellcheck={false}
-            onInput={(event) => setFind(event.currentTarget.value)}
+            value={find}
+            onInput={(event) => go(linkWith({ search: event.currentTarget.value }), "replaceState")}
           />
           <Tool
             label="Regular expression"
             Icon={Regex}
             isPressed={isRegex}
-            press={() => setRegex(!isRegex)}
+            press={() => go(linkWith({ regex: isRegex ? "" : "1" }), "replaceState")}
           />
         </div>
         <Tool
@@ -191,7 +207,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         {isCompact && (
           <a
             class="button"
-            href={linkTo("logs", { of: namespecs.join(), channel, on })}
+            href={linkTo("logs", { of: namespecs.join(), channel, on, search: find, regex, level })}
             title="Open in the log viewer"
             aria-label="Open in the log viewer"
           >
@@ -207,7 +223,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
             ["warning", "Warning +"],
             ["error", "Error"],
           ]}
-          choose={(chosen) => setLevel(chosen as Level)}
+          choose={(level) => go(linkWith({ level }))}
         />
         <Choice
           label="Channel"
@@ -218,7 +234,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         <Choice
           label="Host"
           value={on}
-          options={[["", "Current host"], ...hosts.names.value]}
+          options={[["", "Where it runs"], ...hosts.names.value]}
           choose={(on) => go(linkWith({ on }))}
         />
         {!isCompact && (
@@ -234,7 +250,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
             <Tool
               label="Format JSON"
               Icon={Braces}
-              isPressed={!jsonFormat.value}
+              isPressed={formatsJson}
               press={() => {
                 jsonFormat.value = jsonFormat.value ? "" : "off";
               }}
@@ -252,6 +268,12 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
           </>
         )}
       </div>
+      {copies.length > targets.length && (
+        <p class="problem">
+          Only {targets.length} of {formatNumber(copies.length)} copies are shown. Choose a host to
+          see another.
+        </p>
+      )}
       {search?.problem && (
         <p class="problem" role="alert">
           {search.problem} The lines are shown without the search.
@@ -279,6 +301,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         {" · "}
         {lines.length < all.length && `${formatNumber(lines.length)} of `}
         {pluralize(all.length, "line")}
+        {unrated > 0 && ` · ${formatNumber(unrated)} without a level hidden`}
         {dropped > 0 && ` · ${formatNumber(dropped)} dropped`}
         {places && ` · from ${places}`}
       </p>

@@ -15,6 +15,9 @@ const FIRST_BYTES = 65_536;
 const BEHIND_CHARS_MAX = 4_000_000;
 const SKIPPED_TO_BYTES = 2000;
 
+export const KEEPING_LOGS =
+  "Supervisor deletes a program's log when it starts, unless stdout_logfile names a file.";
+
 /** A style that applies from an index of the text until the next run. */
 export interface Run {
   start: number;
@@ -67,7 +70,7 @@ export class LogBuffer {
   dropped = 0;
   /** How many complete lines have arrived. */
   received = 0;
-  /** The host from which each process's output came last. */
+  /** The host from which the output came last, by `Source.copy`. */
   readonly addresses = new Map<string, string>();
   private weight = 0;
   private lastKey = 0;
@@ -101,10 +104,14 @@ export class LogBuffer {
     this.lines = merged.concat(own.slice(next)).map((line) => ({ ...line, key: ++this.lastKey }));
   }
 
-  removeSource(source: Source): void {
-    this.lines = this.lines.filter((line) => line.source !== source);
+  remove(isUnwanted: (line: Line) => boolean): void {
+    this.lines = this.lines.filter((line) => !isUnwanted(line));
     this.weight = this.lines.reduce((sum, line) => sum + weightOf(line), 0);
-    this.addresses.delete(source.namespec);
+  }
+
+  /** Returns whether the buffer still has output that an earlier source has read from a log. */
+  hasInherited(source: Source): boolean {
+    return this.lines.some((line) => source.inherits(line));
   }
 
   /** Drops the oldest lines that exceed the limits. */
@@ -139,7 +146,20 @@ export class Source {
     private readonly buffer: LogBuffer,
     readonly namespec: string,
     readonly channel: string,
+    /** The host whose log it reads, or "" to follow the process to wherever it runs. */
+    readonly host = "",
   ) {}
+
+  /** Is the same for both channels. */
+  get copy(): string {
+    return `${this.namespec} ${this.host}`;
+  }
+
+  /** Returns whether another source has read a line from the log that this one reads. */
+  inherits({ source, address, isNote }: Line): boolean {
+    const isSameLog = source.namespec === this.namespec && source.channel === this.channel;
+    return source !== this && isSameLog && address === this.host && !isNote;
+  }
 
   apply({ address, text, offset, file, more, gap }: Output): void {
     this.behindChars = more ? this.behindChars + text.length : 0;
@@ -150,7 +170,7 @@ export class Source {
     if (hasMoved) {
       this.interrupt();
       // Both channels move, and the first one adds the note.
-      if (this.buffer.addresses.get(this.namespec) !== address)
+      if (this.buffer.addresses.get(this.copy) !== address)
         this.note(
           `the process has moved from ${before} to ${address}; its last output on ${before} may be missing`,
         );
@@ -159,7 +179,8 @@ export class Source {
       this.interrupt();
       this.note("the log was cleared, deleted or rotated; output may be missing");
     }
-    if (address !== before) this.buffer.addresses.set(this.namespec, address);
+    if (address !== before) this.buffer.addresses.set(this.copy, address);
+    if (!before) this.replaceInherited(text);
     if (!before && offset > FIRST_BYTES) this.note(`earlier output is in the log on ${address}`);
     // The last chunk of a rotated file has the position of the start of the next file.
     if (isRotated && offset) this.note("the log was rotated");
@@ -169,6 +190,13 @@ export class Source {
     this.earlierChars = more ? this.earlierChars - text.length : 0;
     this.place = { offset, file };
     this.obstacle = "";
+  }
+
+  /** Lines that were shown before stay if the log no longer has them, and are else read again. */
+  private replaceInherited(firstText: string): void {
+    const isLost = !firstText && this.buffer.hasInherited(this);
+    if (isLost) this.note(`this ${this.channel} log has since been deleted. ${KEEPING_LOGS}`);
+    else if (this.host) this.buffer.remove((line) => this.inherits(line));
   }
 
   /** Whether so much was read without reaching the end that the display is no longer live. */
@@ -244,7 +272,8 @@ export class Source {
 
   private note(text: string): void {
     this.open = null;
-    this.buffer.append({ source: this, address: this.address, ...EMPTY, text, isNote: true });
+    const address = this.address || this.host;
+    this.buffer.append({ source: this, address, ...EMPTY, text, isNote: true });
     this.buffer.trim();
   }
 }

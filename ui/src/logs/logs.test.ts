@@ -10,6 +10,7 @@ import {
   Source,
   WEIGHT_MAX,
 } from "./buffer";
+import { displayedText } from "./display";
 import { divide, findMatches, patternOf } from "./matches";
 import { expand, parseSelection } from "./selection";
 import { classify, jsonTokens, timestampOf } from "./structure";
@@ -97,7 +98,7 @@ test("merged logs keep their own unfinished lines and colours", () => {
   out.apply(piece("f\n"));
   expect(texts()).toEqual(["plain", "half"]);
   expect(buffer.lines.map((line) => line.runs.length)).toEqual([0, 1]);
-  buffer.removeSource(out);
+  buffer.remove((line) => line.source === out);
   expect(texts()).toEqual(["plain"]);
 });
 
@@ -243,4 +244,38 @@ test.each([
   ["2026-13-45 99:00:00", "none"],
 ])("the timestamp of '%s' is %s", (text, expected) => {
   expect(timestampOf(text, Date.parse("2026-02-01T00:05:00"))).toBe(Date.parse(expected));
+});
+
+test.each([
+  ["Node.js", "TypeError [ERR_X]: bad\n    at INFO (a.js:1:2) {\n  code: 1\n}"],
+  ["Node.js", "Error: refused\n    at main (a.js:1:2)"],
+  ["Java", 'Exception in thread "main" a.B: c\n\tat A.b(A.java:1)\nCaused by: c.D\n\t... 2 more'],
+  ["Java", "java.io.IOException\n\tat A.b(A.java:1)"],
+  [
+    "PHP",
+    "[09-Jan-2027 08:00:00 UTC] PHP Fatal error:  Uncaught X\nStack trace:\n#0 {main}\n  thrown",
+  ],
+  ["glog", "E0109 08:00:00.123456  17 main.cc:9] lost"],
+  ["glog", "F20270109 08:00:00.1 17 a.cc:9] x\n*** Check failure stack trace: ***\n    @ 0x1 main"],
+  ["Go", "panic: nil map\n\ngoroutine 1 [running]:\nmain.main()\n\t/a/main.go:5 +0x1d"],
+])("an error of %s has that level together with its stack trace", (_, text) => {
+  const levels = logs(`INFO up\n${text}\nlistening\n`).buffer.lines.map((line) => line.level);
+  expect(levels).toEqual(["info", ...text.split("\n").map(() => "error"), ""]);
+});
+
+test("a search sees a JSON line as it is displayed", () => {
+  const texts = logs('{"user": "eve", "n": 1}\n').buffer.lines.flatMap((line) => [
+    displayedText(line, true),
+    displayedText(line, false),
+  ]);
+  expect(texts).toEqual(['user="eve"  n=1', '{"user": "eve", "n": 1}']);
+});
+
+test.each([
+  ["", ["old", expect.stringContaining("has since been deleted")]],
+  ["old\nmore\n", ["old", "more"]],
+])("the lines of a former host stay only if its log has lost them", (log, expected) => {
+  const { buffer, texts } = logs("old\n");
+  new Source(buffer, "shop:db", "stdout", "a").apply(piece(log));
+  expect(texts()).toEqual(expected);
 });

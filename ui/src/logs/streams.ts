@@ -2,15 +2,25 @@
 import { follow } from "../api/socket";
 import { LogBuffer, Source } from "./buffer";
 
+/** The logs of a process on one host, or with the host "" wherever it runs. */
+export interface Target {
+  namespec: string;
+  host: string;
+}
+
+const keyOf = ({ namespec, host }: Target, channel: string) => `${channel} ${namespec} ${host}`;
+
 export class LogStreams {
   readonly buffer = new LogBuffer();
   private readonly open = new Map<string, { source: Source; close: () => void }>();
 
-  /** `address` is a host, or "" to follow each process to wherever it runs. */
-  constructor(
-    private readonly address: string,
-    private readonly onChange: () => void,
-  ) {}
+  constructor(private readonly onChange: () => void) {}
+
+  /** The hosts from which the open logs came last. */
+  get hosts(): string[] {
+    const all = [...this.open.values()].map(({ source }) => source.address || source.host);
+    return [...new Set(all)].filter(Boolean);
+  }
 
   /** Whether a log has not responded yet. */
   get isLoading(): boolean {
@@ -19,28 +29,33 @@ export class LogStreams {
   }
 
   /** Opens and closes streams. The lines of the logs that stay are kept. */
-  select(namespecs: readonly string[], channels: readonly string[]): void {
-    for (const [key, { source, close }] of this.open) {
-      if (namespecs.includes(source.namespec) && channels.includes(source.channel)) continue;
+  select(targets: readonly Target[], channels: readonly string[]): void {
+    const wanted = new Map<string, Source>();
+    for (const target of targets)
+      for (const channel of channels) {
+        const key = keyOf(target, channel);
+        const added = new Source(this.buffer, target.namespec, channel, target.host);
+        wanted.set(key, this.open.get(key)?.source ?? added);
+      }
+    for (const [key, { close }] of this.open) {
+      if (wanted.has(key)) continue;
       close();
       this.open.delete(key);
-      this.buffer.removeSource(source);
     }
-    for (const namespec of namespecs)
-      for (const channel of channels) {
-        const key = `${channel} ${namespec}`;
-        if (!this.open.has(key)) this.begin(key, new Source(this.buffer, namespec, channel));
-      }
+    // After a failover, the viewer may have the only copy of the output on the former host.
+    const sources = [...wanted.values()];
+    this.buffer.remove((line) => !sources.some((s) => s === line.source || s.inherits(line)));
+    for (const [key, source] of wanted) if (!this.open.has(key)) this.begin(key, source);
   }
 
-  private isBesideStdout({ namespec, channel }: Source): boolean {
-    return channel === "stderr" && this.open.has(`stdout ${namespec}`);
+  private isBesideStdout(source: Source): boolean {
+    return source.channel === "stderr" && this.open.has(keyOf(source, "stdout"));
   }
 
   private begin(key: string, source: Source): void {
-    const { namespec, channel } = source;
+    const { namespec, channel, host } = source;
     const close = follow(
-      () => ({ tail: { namespec, channel, address: this.address, ...source.place } }),
+      () => ({ tail: { namespec, channel, address: host, ...source.place } }),
       ({ event, data }) => {
         if (event === "output") source.apply(data);
         else if (event !== "problem" && event !== "error") return;

@@ -18,11 +18,35 @@ const ANY = [...BY_NAME.keys()].join("|");
 const LEVEL = new RegExp(
   `\\b(${ANY.toUpperCase()})\\b|(?:\\[|level"?[=:] ?"?)(${ANY})\\b|^(${ANY}|Error|Warning):`,
 );
+/** The usual first lines of runtimes and libraries that write no such name. */
+const FORMATS: [Level, RegExp][] = [
+  // PHP
+  ["error", /^(\[[^\]]*\] )?(PHP )?(Fatal|Parse|Recoverable fatal) error: /],
+  ["warning", /^(\[[^\]]*\] )?PHP (Warning|Deprecated): /],
+  // glog and klog
+  ["error", /^[EF]\d{4,8} \d\d:\d\d:\d\d\.\d+ /],
+  ["warning", /^W\d{4,8} \d\d:\d\d:\d\d\.\d+ /],
+  ["info", /^I\d{4,8} \d\d:\d\d:\d\d\.\d+ /],
+  // Go and Rust
+  ["error", /^(fatal error: |thread '.*' .*panicked at )/],
+];
+/** The first line of a stack trace of Node.js or Java, such as `TypeError [ERR_X]: text`. */
+const EXCEPTION =
+  /^(Exception in thread |(Uncaught )?([\w$]+\.)*[\w$]*(Error|Exception)( \[\w+\])?(: |$))/;
 const LEVEL_CHARS_MAX = 120;
 /** The first line of a Python traceback. Indented lines follow, and then the exception. */
 export const TRACEBACK = "Traceback (most recent call last):";
-/** Empty and indented lines, and those that join the exceptions of Python and Java. */
-const CONTINUATION = /^($|\s|During handling of the above|The above exception was|Caused by: )/;
+/** Empty and indented lines, and the unindented parts of stack traces. */
+const CONTINUATION = new RegExp(
+  [
+    "^($|\\s|[}\\]]$",
+    "During handling of the above|The above exception was", // Python
+    "Caused by: ", // Java
+    "(\\[[^\\]]*\\] )?(PHP )?Stack trace:|#\\d+ |(\\[[^\\]]*\\] )?PHP +\\d+\\. ", // PHP
+    "\\*\\*\\* .* stack trace: ", // glog
+    "goroutine \\d+ \\[|created by |[\\w./-]+\\.[\\w.()*]+\\(.*\\)$)", // Go
+  ].join("|"),
+);
 
 /** The beginning of each line with `log_timestamps`. */
 const STAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z /;
@@ -39,13 +63,13 @@ function parseObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
-/** Returns a line's level. A traceback is an error, unless it was logged with a warning. */
+/** Returns a line's level. A stack trace is an error, unless it was logged with a warning. */
 export function classify(
   text: string,
   before: Level,
   isInTraceback = false,
 ): { level: Level; isJson: boolean } {
-  if (isInTraceback || text.startsWith(TRACEBACK))
+  if (isInTraceback || text.startsWith(TRACEBACK) || EXCEPTION.test(text.slice(0, LEVEL_CHARS_MAX)))
     return { level: before === "warning" ? before : "error", isJson: false };
   const fields = parseObject(text);
   if (fields) {
@@ -57,7 +81,12 @@ export function classify(
         : BY_NAME.get(typeof name === "string" ? name.toLowerCase() : "");
     return { level: level ?? "", isJson: true };
   }
-  const [, upper, marked, leading] = LEVEL.exec(text.slice(0, LEVEL_CHARS_MAX)) ?? [];
+  const start = text.slice(0, LEVEL_CHARS_MAX);
+  const [known] = FORMATS.find(([, pattern]) => pattern.test(start)) ?? [];
+  if (known) return { level: known, isJson: false };
+  // A frame may name a constant such as ERROR or INFO.
+  if (/^\s+at /.test(start)) return { level: before, isJson: false };
+  const [, upper, marked, leading] = LEVEL.exec(start) ?? [];
   const level = BY_NAME.get((upper ?? marked ?? leading ?? "").toLowerCase());
   return { level: level ?? (CONTINUATION.test(text) ? before : ""), isJson: false };
 }
@@ -107,7 +136,7 @@ const OUTERMOST: Record<string, string> = { "{": "", "}": "", ":": "=", ",": "  
 
 /**
  * Formats a valid JSON object as `key=value` pairs. It works on the text and not on the parsed
- * value, so that large numbers stay exact and the positions of search matches remain valid.
+ * value, so that large numbers stay exact.
  */
 export function jsonTokens(text: string): Token[] {
   const parts = [...text.matchAll(TOKEN)];

@@ -30,6 +30,10 @@ export function copiesOf(name: string): Copies {
   return { running, expected: (managed.value.has(body.application_name) && length) || undefined };
 }
 
+/** Returns whether a process runs on several hosts, or should. */
+export const hasSeveralCopies = (name: string) =>
+  Math.max(processes.peek(name)?.body.addresses.length ?? 0, copiesOf(name).expected ?? 0) > 1;
+
 /** Returns the copies of an application, unless the agent sees only a part of the cluster. */
 export function copiesIn(application: string): Copies | undefined {
   const counts = clusterSummary.value.application_copies;

@@ -123,11 +123,11 @@ function journal(
       { signal: abort },
     );
     const entries: Entry[] = [];
-    for (const { event, data } of items.reverse()) {
+    for (const { event, data } of items) {
       if (event === "event") entries.push(entryOfEvent(data));
-      else if (event === "gap") entries.push(entryOfGap(data, entries.at(-1)?.dateMs ?? until));
+      else if (event === "gap") entries.push(entryOfGap(data, data.t ?? since));
     }
-    return { entries: entries.reverse(), isComplete: !next, isFull: items.length >= keys.limit };
+    return { entries, isComplete: !next, isFull: items.length >= keys.limit };
   };
 }
 
@@ -163,8 +163,6 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
       history.add(entries.filter(passes));
       history.revision.value++;
     };
-    // A filter loads only a part of each incident, so its entries are not grouped.
-    const isGrouped = !Object.values(filter).some(Boolean);
     const loadIncidents = incidentLoader(history, range);
     let askedMs = history.sinceMs;
     let isRead = false;
@@ -198,7 +196,7 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
         }
         askedMs = nowMs;
         history.add(historyEntries.filter(passes));
-        if (isGrouped) await loadIncidents(abort);
+        if (!filter.kind) await loadIncidents(abort);
         history.problem = "";
         history.revision.value++;
       },

@@ -14,7 +14,7 @@ import {
   worstHealth,
 } from "./format";
 import { zone } from "./route";
-import { hostsDown, suspensionOf } from "./summary";
+import { hostsDown, isCrashing, isPaused, suspensionOf } from "./summary";
 
 export interface Look {
   tone: Tone;
@@ -71,26 +71,6 @@ const losses = computed(() => {
 });
 
 const jobs = computed(() => new Map(clusterSummary.value.jobs.map((job) => [job.namespec, job])));
-
-/** The processes that keep crashing. Between two crashes, their state is RUNNING. */
-const crashing = computed(
-  () =>
-    new Set(
-      clusterSummary.value.warning_details
-        .filter(({ code }) => code === "crash_loop" || code === "keeps_failing")
-        .map(({ subject }) => subject.slice("process:".length)),
-    ),
-);
-
-function isCrashing(name: string, { addresses }: ProcessBody, host?: string): boolean {
-  if (!crashing.value.has(name)) return false;
-  if (!host || addresses.length === 1) return true;
-
-  // The copies on other hosts may be healthy.
-  return clusterSummary.value.problems.some(({ processes }) =>
-    processes.some((each) => each.namespec === name && each.address === host && !each.has_moved),
-  );
-}
 
 const DAY_MS = 86_400_000;
 
@@ -151,7 +131,8 @@ function lookOfBody(name: string, body: ProcessBody, host?: string): Look {
 
   const checks = health.peek(name)?.filter((each) => !host || each.address === host);
   const state = (checks && worstHealth(statename, checks)?.statename) ?? statename;
-  return { tone: toneOf(state, expected_exit), note: state.toLowerCase() };
+  const paused = isPaused(body.application_name) ? ", paused" : "";
+  return { tone: toneOf(state, expected_exit), note: state.toLowerCase() + paused };
 }
 
 /** Returns the look of a chip on the card of `host`. On any other card it also names its hosts. */
@@ -164,12 +145,6 @@ export function lookOf(name: string, host?: string): Look {
   const state = look.tone === "good" ? "" : `${look.note} `;
   return { ...look, note: `${state}on ${formatList(body.addresses, 2)}` };
 }
-
-const isPaused = (application: string) =>
-  clusterSummary.value.warning_details.some(
-    ({ code, subject }) =>
-      code === "application_paused" && subject === `application:${application}`,
-  );
 
 /** Returns where the processes of a lost host went, or what an idle host is ready to take over. */
 export function hostRemark(host: string, isIdle: boolean): string {

@@ -31,10 +31,22 @@ const MOVED = new Map<string, View>([
 export type View = keyof typeof VIEWS;
 export type Kind = "host" | "application" | "process";
 
+/** The settings of the log viewer, which apply to one process or selection. */
+const NO_LOG = { channel: "", on: "", search: "", regex: "", level: "" };
+
 /** `show` is "cluster" or KIND:NAME; `span` and `until` are in ms. */
 export type Query = Filter & { name?: string; section?: string; group?: string } & Partial<
     Record<
-      "by" | "sort" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
+      | "by"
+      | "sort"
+      | "show"
+      | "tab"
+      | "span"
+      | "kind"
+      | "until"
+      | "case"
+      | "of"
+      | keyof typeof NO_LOG,
       string
     >
   >;
@@ -72,7 +84,7 @@ export const linkWith = (keys: Query) => linkTo(view.value, { ...query.value, ..
 export const linkToDetail = (show: string, tab = "") =>
   show.startsWith("application:")
     ? linkTo("application", { name: show.slice("application:".length) })
-    : linkWith({ show, tab, channel: "", on: "" });
+    : linkWith({ show, tab, ...NO_LOG });
 
 /** Navigates to a link. Typing uses replaceState, so that Back does not undo single letters. */
 export function go(link: string, how: "pushState" | "replaceState" = "pushState"): void {

@@ -56,15 +56,37 @@ export function suspensionOf(name: string, host?: string) {
   return host && found?.address !== host ? undefined : found;
 }
 
+/** Each warning, as its code and its subject: "crash_loop process:shop:web". */
+const warnings = computed(
+  () => new Set(clusterSummary.value.warning_details.map((each) => `${each.code} ${each.subject}`)),
+);
+
+export const isPaused = (application: string) =>
+  warnings.value.has(`application_paused application:${application}`);
+
+/** Returns whether a process, or its copy on `host`, keeps crashing. It is RUNNING in between. */
+export function isCrashing(name: string, { addresses }: ProcessBody, host?: string): boolean {
+  const codes = ["crash_loop", "keeps_failing"];
+  if (!codes.some((code) => warnings.value.has(`${code} process:${name}`))) return false;
+  if (!host || addresses.length === 1) return true;
+
+  // The copies on other hosts may be healthy.
+  return clusterSummary.value.problems.some(({ processes }) =>
+    processes.some((each) => each.namespec === name && each.address === host && !each.has_moved),
+  );
+}
+
 const healthOf = (body: ProcessBody) =>
   worstHealth(body.statename, health.get(namespecOf({ body })));
 
 /** Returns the state of a process with its health, such as "RUNNING (late)", and its tone. */
 export function stateOf(body: ProcessBody) {
-  const shown = suspensionOf(namespecOf({ body })) ? "SUSPENDED" : healthOf(body)?.statename;
-  return shown
-    ? { name: `${body.statename} (${shown.toLowerCase()})`, tone: toneOf(shown) }
-    : { name: body.statename, tone: toneOf(body.statename, body.expected_exit) };
+  const name = namespecOf({ body });
+  const shown = suspensionOf(name) ? "SUSPENDED" : healthOf(body)?.statename;
+  const tone = toneOf(shown ?? body.statename, body.expected_exit);
+  if (tone !== "bad" && body.addresses.length && isCrashing(name, body))
+    return { name: `${body.statename} (crash loop)`, tone: "bad" as const };
+  return { name: shown ? `${body.statename} (${shown.toLowerCase()})` : body.statename, tone };
 }
 
 export const hasFailed = ({ body }: ProcessStatus) => stateOf(body).tone === "bad";
@@ -73,6 +95,7 @@ export const hasFailed = ({ body }: ProcessStatus) => stateOf(body).tone === "ba
 export const processCounts = computed(() => {
   void revision.value;
   void suspensions.value;
+  void warnings.value;
   const names = processes.names.value;
   const byHost = new Map<string, number>();
   const byApplication = new Map<string, Counts>();

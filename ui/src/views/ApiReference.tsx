@@ -128,13 +128,13 @@ function RequestForm({ operation }: { operation: Operation }) {
     if (request.method === "GET") start();
     else setAsking(true);
   };
-  const curl = curlCommand(request, operation["x-role"] !== "none");
+  const role = operation["x-role"];
+  const curl = curlCommand(request, role !== "none");
   return (
     <div class="api-try">
       <form onSubmit={onSubmit}>
         <p>
-          <Markup text={operation.summary} />{" "}
-          <span class="quiet">Required role: {operation["x-role"]}.</span>
+          <Markup text={operation.summary} /> <span class="quiet">Required role: {role}.</span>
         </p>
         {fieldsOf(operation).map((field) => (
           <Input
@@ -164,6 +164,12 @@ function RequestForm({ operation }: { operation: Operation }) {
       <div>
         <h4>The same request with curl</h4>
         <pre tabIndex={0}>{curl}</pre>
+        {role !== "none" && (
+          <p class="quiet">
+            First create a token on the host of this server:{" "}
+            <code>TOKEN=$(supvisors tokens add script --role {role})</code>
+          </p>
+        )}
         <h4 aria-live="polite">
           Response {reply && <State name={reply.status} tone={reply.tone} />}
         </h4>

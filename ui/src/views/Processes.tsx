@@ -2,15 +2,17 @@
 import { useMemo } from "preact/hooks";
 import { processRowActions } from "../actions/catalogue";
 import type { ProcessBody } from "../api/types";
+import { StateOnHost } from "../components/CopyState";
 import { DataTable } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
 import { copiesColumn, UNKNOWN, usageColumns } from "../components/figures";
+import { PauseMark } from "../components/HealthBadge";
 import type { TableSpec } from "../components/tableSpec";
 import { Age, Name, State } from "../components/text";
 import { clockAheadMs, clusterSummary, hosts, processes, revision } from "../state/cluster";
 import { copiesOf, isReachable as isReachableNow } from "../state/copies";
 import { type Filter, searchMatcher } from "../state/entries";
-import { exitText, formatList, PROCESS_STATES, type Tone } from "../state/format";
+import { applicationOf, exitText, formatList, PROCESS_STATES, type Tone } from "../state/format";
 import { query } from "../state/route";
 import { intents, listedProcesses, namesWithProblems, reasonOf, stateOf } from "../state/summary";
 import { hostsOf, processMeter } from "../state/usage";
@@ -49,6 +51,7 @@ export function ProcessMarks({ name }: { name: string }) {
     <>
       {clusterSummary.value.conflicts.includes(name) && <span class="mark bad">conflict</span>}
       {wanted && <span class="mark">{MARKS[wanted] ?? wanted}</span>}
+      <PauseMark application={applicationOf(name)} />
     </>
   );
 }
@@ -74,7 +77,7 @@ function stateRank(name: string): string | undefined {
   return `${WORST_FIRST.indexOf(tone)} ${body.statename}`;
 }
 
-/** With a `host`, CPU and memory are those of the copies on that host. */
+/** With a `host`, the state, CPU, memory and actions are those of the copies on that host. */
 function processTable(host: string | undefined): TableSpec {
   return {
     kind: "process-table",
@@ -90,7 +93,12 @@ function processTable(host: string | undefined): TableSpec {
       {
         id: "state",
         title: "State",
-        cell: (name) => <ProcessState body={bodyOf(name)} />,
+        cell: (name) =>
+          host && bodyOf(name)?.addresses.some((each) => each !== host) ? (
+            <StateOnHost namespec={name} host={host} />
+          ) : (
+            <ProcessState body={bodyOf(name)} />
+          ),
         rank: stateRank,
       },
       {
@@ -135,7 +143,7 @@ function processTable(host: string | undefined): TableSpec {
       },
     ],
     subjectOf: (name) => `process:${name}`,
-    actionsOf: processRowActions,
+    actionsOf: (name) => processRowActions(name, host),
     rowActions: ["Start", "Restart", "Stop"],
     bulkActions: ["Start", "Restart", "Stop", "Enable", "Disable"],
     meter: processMeter,

@@ -35,13 +35,12 @@ const ALL = "all";
 
 /** Returns the incidents and other entries that match a filter. */
 export function rowsOf({ entries, incidents }: History, filter: Query): Entry[] {
-  const { find, wrong, state, host, application, process, kind } = filter;
+  const { find, wrong, application, process, kind } = filter;
   const matches = entryTest({ find, wrong });
   const hasInternal = kind === ALL || find || isOwn(process ?? application ?? "");
   const isListed = (entry: Entry) => hasInternal || !isInternal(entry);
-  // These filters load only a part of an incident, so its summary could be wrong.
-  if (state || host || application || process || kind)
-    return entries.filter(isListed).filter(matches);
+  if (kind) return entries.filter(isListed).filter(matches);
+  // A filter loads only some entries of an incident, but the agent's summary covers all.
   return foldIncidents(entries, incidents).flatMap((row) => {
     if (!row.details) return isListed(row) && matches(row) ? row : [];
     if (matches(row) && !find) return { ...row, details: row.details.filter(isListed) };

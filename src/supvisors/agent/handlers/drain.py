@@ -12,18 +12,28 @@ from supvisors.agent.handlers.context import (
 from supvisors.core.operators.commands.drain import Drain, Undrain
 
 
+def hosts_in(name: str) -> list[str]:
+    """Return the distinct hosts that the argument of a drain names."""
+    return list(dict.fromkeys(each.strip() for each in name.split(",")))
+
+
 def drain(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
-    """Move the managed programs of a host to other hosts, and start no more programs on it."""
+    """Move the managed programs of some hosts to others, and start no more programs on them."""
     view = context.view
-    lookup.check_address(view.addresses, name)
-    if lookup.desired_state(view, "address", name) == "drained":
+    named = hosts_in(name)
+    for host in named:
+        lookup.check_address(view.addresses, host)
+
+    hosts = [each for each in named if lookup.desired_state(view, "address", each) != "drained"]
+    if not hosts:
         raise CommandRejectedError(
             "FAILED",
-            f"{name} is already drained. Hint: run 'supvisors undrain {name}' to undo that",
+            f"{', '.join(named)} {'are' if len(named) > 1 else 'is'} already drained. Hint: run "
+            f"'supvisors undrain {' '.join(named)}' to undo that",
         )
     lookup.check_master(view)
     lookup.check_quorum(view)
-    return to_master(Drain((name,)), wait)
+    return to_master(Drain(tuple(hosts)), wait)
 
 
 def undrain(context: CommandContext, name: str) -> Deferred[bool]:

@@ -5,8 +5,9 @@ A dry run is rejected in the same cases as the real command.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
+from typing import Final
 
 import msgspec
 
@@ -19,6 +20,7 @@ from supvisors.agent.handlers.context import (
     Deferred,
     Verified,
 )
+from supvisors.agent.handlers.dependencies import running_dependents
 from supvisors.agent.handlers.standbys import standby_fields
 from supvisors.api.results import DryRunBody
 from supvisors.core.explain.dry_run import (
@@ -31,7 +33,12 @@ from supvisors.core.explain.dry_run import (
 from supvisors.core.operators.command import DesiredCommand
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.rejections import RequestRejectedError
-from supvisors.domain.model import AddressState
+from supvisors.domain.model import AddressState, ProcessStatus
+from supvisors.domain.patterns import OWN_GROUPS
+
+_NO_HOST_LEFT: Final = (
+    "no host would be left on which programs may start, so nothing could move or fail over"
+)
 
 
 def plan_start(
@@ -49,7 +56,15 @@ def plan_start(
 
 def plan_stop(context: CommandContext, name: str, address: str) -> Computation[DryRunBody]:
     """Predict the effect of `stop_programs`."""
-    return _preview(context, partial(programs.stop_programs, context, name, address))
+    preview = _preview(context, partial(programs.stop_programs, context, name, address))
+
+    def work() -> DryRunBody:
+        body = preview.work()
+        if dependents := running_dependents(context, set(body["down"])):
+            body["warnings"] = [f"{name} is required by {', '.join(dependents)}"]
+        return body
+
+    return Computation(work)
 
 
 def plan_start_all(context: CommandContext) -> Computation[DryRunBody]:
@@ -110,14 +125,24 @@ def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation
 
 
 def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
-    """Predict the effect of draining a host, which moves its programs to other hosts."""
+    """Predict the effect of draining some hosts, which moves their programs to the others."""
 
     def work() -> DryRunBody:
         body = _simulate(context, drain.drain(context, name, wait=False))
 
         # An operator may drain both standbys first, and then switch them off together.
-        drained = {each.name for each in context.view.intents if each.wanted == "drained"}
-        return _with_standbys(context, _with_fencing(context, body, {name, *drained}), name)
+        view = context.view
+        hosts = drain.hosts_in(name)
+        drained = {*hosts, *(each.name for each in view.intents if each.wanted == "drained")}
+        body = _with_fencing(context, body, drained)
+
+        running = (each for each in view.addresses if each.state is AddressState.RUNNING)
+        if all(each.address_name in drained for each in running):
+            body["warnings"] = [_NO_HOST_LEFT, *body.get("warnings", ())]
+
+        if staying := _copies_on(context, hosts):
+            body["notes"].append(f"each host keeps its own copy of {', '.join(staying)}")
+        return _with_standbys(context, body, hosts)
 
     return Computation(work)
 
@@ -140,9 +165,33 @@ def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
             notes.append(note)
         outcome = try_loss(context.view, context.snapshot, name)
         body = _with_fencing(context, _body(context, outcome, *notes), {name})
-        return _with_standbys(context, body, name)
+        if reduced := _also_elsewhere(context, name):
+            body["reduced"] = reduced
+        return _with_standbys(context, body, [name])
 
     return Computation(work)
+
+
+def _processes_on(context: CommandContext, hosts: Collection[str]) -> Iterator[ProcessStatus]:
+    """Yield the users' processes that run on any of some hosts."""
+    for each in context.view.processes:
+        if each.application_name not in OWN_GROUPS and not set(hosts).isdisjoint(each.addresses):
+            yield each
+
+
+def _copies_on(context: CommandContext, hosts: Collection[str]) -> list[str]:
+    """Return the processes on some hosts whose rule gives each host a copy."""
+    rules = context.rules
+    return [
+        lookup.name_of(each)
+        for each in _processes_on(context, hosts)
+        if rules.is_managed(each.application_name)
+        and not rules.process(each.application_name, each.process_name).single
+    ]
+
+
+def _also_elsewhere(context: CommandContext, host: str) -> list[str]:
+    return [lookup.name_of(e) for e in _processes_on(context, [host]) if len(e.addresses) > 1]
 
 
 def get_dump(context: CommandContext) -> Computation[str]:
@@ -195,10 +244,10 @@ def _with_fencing(context: CommandContext, body: DryRunBody, off: set[str]) -> D
     return {**body, "warnings": [warning]} if warning else body
 
 
-def _with_standbys(context: CommandContext, body: DryRunBody, host: str) -> DryRunBody:
-    """Add the present standbys of the applications that run on a host."""
+def _with_standbys(context: CommandContext, body: DryRunBody, hosts: Collection[str]) -> DryRunBody:
+    """Add the present standbys of the applications that run on some hosts."""
     view = context.view
-    names = {each.application_name for each in view.processes if host in each.addresses}
+    names = {each.application_name for each in _processes_on(context, hosts)}
     return {**body, **standby_fields(each for each in view.standbys if each.application in names)}
 
 

@@ -29,8 +29,9 @@ from supvisors.agent.relay.messages import (
     RunCommand,
     decode,
 )
+from supvisors.agent.serving.command_log import logged
 from supvisors.agent.serving.command_runner import Invocation
-from supvisors.agent.serving.control_socket import SUMMARY_SHARE, command_log_fields
+from supvisors.agent.serving.control_socket import SUMMARY_SHARE
 from supvisors.agent.serving.throttle import Throttle
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
@@ -298,13 +299,7 @@ class RelayService:
                 is_from_supervisorctl=request.is_from_supervisorctl,
             )
             if spec.is_mutating:
-                self._write_log(
-                    LogEntry(
-                        "command received from a member",
-                        command_log_fields(call),
-                        code="command_received",
-                    )
-                )
+                call = logged(call, "command received from a member", self._write_log)
             self._run_locally(call)
 
     def _cached_summary(self) -> ClusterSummary:

@@ -21,6 +21,7 @@ from typing import Final
 
 import msgspec
 
+from supvisors.agent.serving.command_log import logged
 from supvisors.agent.serving.command_runner import Invocation, Reply
 from supvisors.agent.serving.throttle import BURST_S, WAITING_MAX, Throttle
 from supvisors.api import control_socket
@@ -259,13 +260,7 @@ class ControlSocket:
         else:
             invocation = Invocation(request, call.method, call.params, reply, call.by, call.role)
             if spec.is_mutating:
-                self._write_log(
-                    LogEntry(
-                        "command received over HTTP",
-                        command_log_fields(invocation),
-                        code="command_received",
-                    )
-                )
+                invocation = logged(invocation, "command received over HTTP", self._write_log)
             self._run_command(invocation)
 
     def _send_summary(self) -> None:
@@ -279,14 +274,6 @@ class ControlSocket:
             _send(self._client, update)
         pause_s = max(SUMMARY_PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)
         self._summary_due_s = self._loop.time() + pause_s
-
-
-def command_log_fields(call: Invocation) -> tuple[tuple[str, str], ...]:
-    """Return the caller, the command and the request ID of a call as log fields."""
-    spec = ROUTED[call.method]
-    given = zip(spec.parameters, call.params, strict=False)
-    command = " ".join([spec.name, *(str(v) for p, v in given if spec.is_in_path(p))])
-    return ("by", call.by), ("command", command), ("request", str(call.request))
 
 
 def _check_user(writer: asyncio.StreamWriter) -> None:

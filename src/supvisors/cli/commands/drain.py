@@ -6,21 +6,26 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
 from supvisors.cli.remote.boot_check import warn_if_unbootable
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
-from supvisors.cli.remote.names import address_argument, json_option, no_wait_option
+from supvisors.cli.remote.names import (
+    address_argument,
+    addresses_argument,
+    json_option,
+    no_wait_option,
+)
 from supvisors.cli.remote.planned_move import confirm_move, print_new_hosts
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import yes_option
 
 
-@top_level("Manage hosts", 20, several=True)
-@address_argument
+@top_level("Manage hosts", 20)
+@addresses_argument
 @no_wait_option
 @yes_option
 @json_option
 @conf_option
 def drain(
-    address: str,
+    addresses: tuple[str, ...],
     no_wait: bool = False,
     yes: bool = False,
     as_json: bool = False,
@@ -33,8 +38,12 @@ def drain(
 
     A scheduled job finishes its run first, and its colocated application moves after that.
 
-    A program keeps running on the host if no other host can run it, if it is disabled or paused, or
-    if its rule requires a copy on every host. The command lists these and exits with status 1.
+    Several hosts are drained together, so no program moves from one of them to another.
+
+    A program of which each host runs its own copy stays. The command lists what still runs there.
+
+    Any other program keeps running on the host if no other host can run it, or if it is disabled or
+    paused. The command then exits with status 1.
 
     A program that cannot start on any other host returns. The command then exits with status 1
     too, and the host must not be switched off.
@@ -51,14 +60,18 @@ def drain(
     restart.
     """
     agent = server.connect(conf)
-    warn_if_unbootable(agent, address)
-    planned = confirm_move(agent, lambda: agent.plan_drain(address), yes=yes)
-    with_progress(agent, lambda: agent.drain(address, wait=not no_wait), f"drain of {address}")
-    if planned and not (no_wait or as_json):
-        print_new_hosts(agent, planned)
+    for address in addresses:
+        warn_if_unbootable(agent, address)
 
-    done = f"{address} is drained, until 'supvisors undrain {address}'"
-    print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)
+    names = ", ".join(addresses)
+    planned = confirm_move(agent, lambda: agent.plan_drain(names), yes=yes)
+    with_progress(agent, lambda: agent.drain(names, wait=not no_wait), f"drain of {names}")
+    if not (no_wait or as_json):
+        print_new_hosts(agent, planned, left=addresses)
+
+    verb = "are" if len(addresses) > 1 else "is"
+    done = f"{names} {verb} drained, until 'supvisors undrain {' '.join(addresses)}'"
+    print_result("drain", True, requested(f"drain of {names}") if no_wait else done, as_json)
 
 
 @top_level("Manage hosts", 30, several=True)

@@ -103,7 +103,7 @@ def start(
     Each program starts on the host that its rule and the strategy select. The programs of an
     application start in the order of their start_sequence. With 'group:*', or if the rules define
     no order, all programs of the group start at once. A program without rules is started on one
-    host only.
+    host only. Several names start one after another, each after those that it requires.
 
     The command waits until the programs are running, and also succeeds if they were already
     running. If a program fails to start, it prints the end of its output and the reason, and exits

@@ -19,6 +19,7 @@ from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote.names import (
     address_argument,
     address_option,
+    addresses_argument,
     any_option,
     as_namespec,
     json_option,
@@ -154,12 +155,12 @@ def conciliate(
 
 
 @what_if.subcommand()
-@address_argument
+@addresses_argument
 @json_option
 @conf_option
-def drain(address: str, as_json: bool = False, conf: str | None = None) -> None:
-    """Show where the programs of a host would move."""
-    _show(connect(conf).plan_drain(address), as_json)
+def drain(addresses: tuple[str, ...], as_json: bool = False, conf: str | None = None) -> None:
+    """Show where the programs of some hosts would move."""
+    _show(connect(conf).plan_drain(",".join(addresses)), as_json)
 
 
 @what_if.subcommand()
@@ -175,6 +176,8 @@ def _show(found: DryRunBody, as_json: bool) -> None:
     rows = [(str(o["step"]), o["verb"], o["namespec"], o["address"]) for o in found["steps"]]
     lines = [] if rows else ["nothing would be started or stopped"]
     lines += [f"not running afterwards: {', '.join(found['down'])}"] if found["down"] else []
+    if reduced := found.get("reduced"):
+        lines.append(f"one copy fewer afterwards: {', '.join(reduced)}")
     lines += [f"problem: {text}" for text in found["problems"]]
     lines += [f"warning: {text}" for text in found.get("risks", ())]
     lines += [f"warning: {text}" for text in found.get("warnings", ())]

@@ -118,6 +118,8 @@ def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: b
         for name, script in scripts.items():
             command = f"sh -c {shlex.quote(script)}".replace("%", "%%")
             lines += ["", f"[program:{name}]", f"command = {command}", "autostart = false"]
+            # Supervisor would delete automatic logs when a host returns.
+            lines += [f"{each}_logfile = %(here)s/{name}.{each}" for each in ("stdout", "stderr")]
             lines += ["startretries = 0", "stopasgroup = true", "stopwaitsecs = 1"]
             lines += {"loader": ["startsecs = 0"], "printer": ["startsecs = 10"]}.get(name, [])
     if has_web_ui and host.name == names[0]:

@@ -226,6 +226,14 @@ address_argument = click.argument(
     help="The name of a host, as shown by 'supvisors status'.",
     shell_complete=complete_address,
 )
+addresses_argument = click.argument(
+    "addresses",
+    metavar="HOST...",
+    nargs=-1,
+    required=True,
+    help="The name of a host, as shown by 'supvisors status'.",
+    shell_complete=complete_address,
+)
 address_option = click.option(
     "--host",
     "--address",

@@ -15,6 +15,7 @@ from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.text.plain_text import printable
 
 #: The limit for all examinations. A host gives up on a file system that hangs after 10 s.
@@ -40,18 +41,26 @@ def confirm_move(agent: AgentClient, preview: Callable[[], DryRunBody], *, yes: 
     return {step["namespec"] for step in plan["steps"] if step["verb"] == "start"}
 
 
-def print_new_hosts(agent: AgentClient, moved: Collection[str]) -> None:
-    """Print where the applications of some processes run, now that these have moved."""
+def print_new_hosts(agent: AgentClient, moved: Collection[str], left: Collection[str] = ()) -> None:
+    """Print where the applications of some processes run, and what stays on the hosts in `left`."""
     hosts: dict[str, set[str]] = {application_of(name): set() for name in sorted(moved)}
+    staying: dict[str, list[str]] = {host: [] for host in left}
     with suppress(CommandError):  # the move has succeeded anyway
         for process in agent.get_all_process_info():
-            if process["application_name"] in hosts:
-                hosts[process["application_name"]].update(process["addresses"])
+            application = process["application_name"]
+            if application in hosts:
+                hosts[application].update(set(process["addresses"]) - staying.keys())
+            for host in staying.keys() & process["addresses"]:
+                if application not in OWN_GROUPS:
+                    staying[host].append(f"{application}:{process['process_name']}")
 
     with suppress_broken_pipe():
         for application, names in hosts.items():
             if names:
                 print(printable(f"{application} now runs on {listed(sorted(names))}"))
+        for host, processes in staying.items():
+            if processes:
+                print(printable(f"still running on {host}: {listed(processes)}"))
 
 
 def _confirm(plan: DryRunBody, *, yes: bool) -> None:

@@ -6,21 +6,23 @@ makes the exit status nonzero.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import click
 
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error
+from supvisors.cli.remote.server import connect
 from supvisors.client.errors import CommandError
 
 
-def accept_several(command: click.Command) -> None:
+def accept_several(command: click.Command, *, is_start: bool) -> None:
     """Change a command that takes one name into a command that takes several.
 
     Args:
         command: its first parameter is the name, as a positional argument. If that has a default,
             the names are optional, and the command then runs once.
+        is_start: the names are programs, and each is taken after those that it requires.
     """
     argument = command.params[0]
     function = command.callback
@@ -29,12 +31,24 @@ def accept_several(command: click.Command) -> None:
 
     def each(**options: Any) -> int:
         names = options.pop(argument.name) or [default]
+        if is_start and len(names) > 1:
+            names = _in_start_order(names, options["conf"])
         return for_each(names, lambda name: function(name, **options))
 
     command.callback = each
     argument.nargs = -1
     argument.default = ()
     argument.metavar = f"{argument.metavar}..."
+
+
+def _in_start_order(names: Sequence[str], conf: str | None) -> list[str]:
+    try:
+        steps = connect(conf).get_dependencies(",".join(names))["steps"]
+    except CommandError:
+        return list(names)  # one of them may be the agent itself, which is stopped
+
+    ranks = {name: rank for rank, step in enumerate(steps) for name in step}
+    return sorted(names, key=lambda name: ranks.get(name, 0))
 
 
 def for_each(given: Iterable[str], command: Callable[[str], None]) -> int:

@@ -24,8 +24,6 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
     if hosts and is_drain and slot.desired.is_paused:
         application = name.partition(":")[0]
         return f"{application} stays on {hosts}, because it is paused. Hint: {release_hint(slot)}"
-    if hosts and is_drain and slot.replica:
-        return f"{name} stays on {hosts}: each host runs its own copy"
     return ""
 
 

@@ -8,12 +8,12 @@ See docs/health-status.md.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import zip_longest
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from itertools import islice, zip_longest
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.findings import Action, Finding, ProblemCause
+from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.view import ClusterView
 from supvisors.domain.model import (
     AddressState,
@@ -25,7 +25,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.domain.notice import HTTP_NOT_ANSWERING, JOB_CODES, Notice, by_id
+from supvisors.domain.notice import APPLICATION_PAUSED, HTTP_NOT_ANSWERING, JOB_CODES, Notice, by_id
 from supvisors.domain.patterns import OWN_GROUPS
 
 #: Further problems are combined into one.
@@ -255,9 +255,24 @@ def group_problems(view: ClusterView) -> tuple[Problem, ...]:
     covered = {warning for each in problems for warning in each.warnings}
     problems += other_problems(each for each in view.notices if each not in covered)
 
+    if paused := _paused_applications(view.notices) if may_command else None:
+        problems = [_with_resume(each, paused) for each in problems]
+
     if len(problems) <= PROBLEMS_MAX:
         return tuple(problems)
     return (*problems[: PROBLEMS_MAX - 1], _merged(problems[PROBLEMS_MAX - 1 :]))
+
+
+def _paused_applications(notices: Iterable[Notice]) -> set[str]:
+    pauses = (each for each in notices if each.code == APPLICATION_PAUSED)
+    return {each.subject.removeprefix("application:") for each in pauses}
+
+
+def _with_resume(problem: Problem, paused: Set[str]) -> Problem:
+    """Offer `resume`, because a forgotten pause may be why nothing repairs an application."""
+    names = paused & {*problem.applications, *_paused_applications(problem.warnings)}
+    offers = (action(f"Resume {name}", "resume", applications=name) for name in sorted(names))
+    return problem._replace(actions=(*problem.actions, *islice(offers, ACTIONS_MAX)))
 
 
 def ranked_warnings(findings: Sequence[Finding]) -> list[Notice]:

@@ -44,6 +44,16 @@ def for_failed_check(
     return [action(f"Restart {name} on {host}", "restart_programs", name=name, address=host)]
 
 
+def for_crash_loop(process: Process, host: str) -> list[Action]:
+    """Return the command that ends a crash loop on a host until the program is repaired."""
+    name = process.namespec
+    if process.group in OWN_GROUPS:
+        return []
+    if process.managed and process.rule.single:
+        return [action(f"Stop {name}", "stop_programs", name=name)]
+    return [action(f"Stop {name} on {host}", "stop_programs", name=name, address=host)]
+
+
 def for_copy(
     cluster: Cluster, process: Process, host: str, outcome: SlotOutcome | None
 ) -> list[Action]:

@@ -219,15 +219,20 @@ class DesiredCommand(Command, frozen=True):
         if core.control_loop.requirements.index.dependents and not self.is_from_supervisorctl:
             core.checks.check_requirements(records, cause.timestamp)
 
+    @staticmethod
+    def check_host(core: Components, name: str) -> None:
+        if core.addresses.get(name) is None:
+            text = (
+                f"the cluster has no host named '{name}'. Hint: run 'supvisors status' to list the "
+                "hosts"
+            )
+            raise RequestRejectedError("BAD_NAME", text)
+
     def plan(self, core: Components, timestamp: int) -> list[DesiredState]:
         """Check it as a whole, and return its records without writing them."""
         cause = self.cause(timestamp)
-        if cause.address and core.addresses.get(cause.address) is None:
-            text = (
-                f"the cluster has no host named '{cause.address}'. Hint: run 'supvisors status' "
-                "to list the hosts"
-            )
-            raise RequestRejectedError("BAD_NAME", text)
+        if cause.address:
+            self.check_host(core, cause.address)
 
         records = list(self.records(core, cause))
         self.check_records(core, records, cause)

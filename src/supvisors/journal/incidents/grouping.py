@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -102,6 +102,8 @@ class Grouping:
         self._stops = defaultdict[str, list[_Moment]](list)
         #: By process and host, the host failure or command after which it has not run again.
         self._awaited: dict[tuple[str, str], Incident] = {}
+        #: By application, the latest start on a new host, and the incident that has caused it.
+        self._arrivals: dict[str, tuple[Entry, Incident]] = {}
         #: By process and host, the latest event.
         self._last_events: dict[tuple[str, str], Entry] = {}
         self._host_failures: list[_Moment] = []
@@ -317,6 +319,7 @@ class Grouping:
     def _note_stop(self, incident: Incident, entry: Entry) -> None:
         if not entry.is_own:
             incident.stopped.add(entry.who)
+            incident.first_stops_ms.setdefault(entry.application, entry.date_ms)
             self._stops[entry.application].append(_Moment(entry.date_ms, incident))
             self.suspects[entry.application] = incident
 
@@ -339,7 +342,22 @@ class Grouping:
             self._awaited.pop(copy, None)
             for incident in filter(None, (awaited, cause)):
                 incident.recovered.setdefault(event.who, event)
+
+        if cause and event.address:
+            self._arrivals[event.application] = event, cause
+        elif event.address and event.cause == CauseCode.RECOVERY:
+            self._note_diversion(event)
         return cause
+
+    def _note_diversion(self, event: Entry) -> None:
+        """Extend a move if a process leaves its new host at once, as with a broken release."""
+        arrival, move = self._arrivals.get(event.application, (event, None))
+        is_soon = event.date_ms <= arrival.date_ms + SETTLING_MS
+        if move is not None and is_soon and event.who in move.stopped:
+            self._arrivals[event.application] = event, move
+            move.diverted.add(event.application)
+            if event.state == "RUNNING":
+                move.recovered[event.who] = event
 
     # --- pass 3: entries that follow an incident without naming it -------------------------
 
@@ -381,9 +399,16 @@ class Grouping:
             began_ms = min([entry.first_ms, *filter(None, heartbeats_ms)])
 
         outage = Outage(began_ms, entry.date_ms, follows_loss=bool(heartbeats_ms))
-        for cause in causes:
+        for cause in causes | dict.fromkeys(self._diverted_during(entry)):
             cause.outages.setdefault(entry.who, []).append(outage)
         return next(iter(causes), None)
+
+    def _diverted_during(self, outage: Entry) -> Iterator[Incident]:
+        """Yield the moves whose application was looking for a working host during an outage."""
+        stops = _between(self._stops[outage.who], outage.first_ms - SETTLING_MS, outage.date_ms)
+        for move in (stop.incident for stop in stops if outage.who in stop.incident.diverted):
+            if outage.first_ms <= move.last_start_ms(outage.who) + EARLY_MS:
+                yield move
 
     def _aftermath_of(self, entry: Entry) -> Incident | None:
         """Return the failure after which a process is retried, or its application is restarted."""

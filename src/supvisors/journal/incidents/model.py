@@ -153,6 +153,8 @@ class Incident:
         stopped: the processes that the incident has ended.
         recovered: by process, the event with which it was RUNNING again.
         outages: by application.
+        first_stops_ms: by application, when the incident first ended one of its processes.
+        diverted: the applications that failed on their first new host, and went on to another.
         down_now: the applications that are still Down because of it.
     """
 
@@ -166,8 +168,15 @@ class Incident:
     stopped: set[str] = field(default_factory=set)
     recovered: dict[str, Entry] = field(default_factory=dict)
     outages: dict[str, list[Outage]] = field(default_factory=dict)
+    first_stops_ms: dict[str, int] = field(default_factory=dict)
+    diverted: set[str] = field(default_factory=set)
     down_now: list[str] = field(default_factory=list)
     entries: list[Entry] = field(default_factory=list)
+
+    def last_start_ms(self, application: str) -> int:
+        """Return when the last of an application's processes was RUNNING again, or 0."""
+        starts = (each for each in self.recovered.values() if each.application == application)
+        return max((each.date_ms for each in starts), default=0)
 
 
 class Summary(NamedTuple):

@@ -139,6 +139,12 @@ def _downtime(incident: Incident, application: str) -> str:
     outages = incident.outages[application]
     first, last = outages[0], outages[-1]
 
+    # Its processes may have looked healthy on a host where they never served.
+    if application in incident.diverted and first.began_ms is not None:
+        began_ms = min(first.began_ms, incident.first_stops_ms[application])
+        ended_ms = max(last.ended_ms, incident.last_start_ms(application))
+        return f"down for up to {duration_text(ended_ms - began_ms)}"
+
     # The history omits frequent repeats, so a sum could be too small.
     if len(outages) > 1 and not first.follows_loss:
         return "down several times"

@@ -111,7 +111,7 @@ class EventRoutes:
                     scanned += 1
                     # The history entries already include the processes of a lost host.
                     if message.event != "lost" and selected.filter.passes(message):
-                        entries.append((t_ms, _item(message)))
+                        entries.append((t_ms, _item(message, max(t_ms, since_ms))))
                     if message.id is not None and (len(entries) >= limit or scanned >= SCANNED_MAX):
                         return entries, (message.id, max(t_ms, since_ms - 1))
         return entries, None
@@ -134,9 +134,12 @@ class EventRoutes:
         ]
 
 
-def _item(message: StreamMessage) -> dict[str, Any]:
+def _item(message: StreamMessage, t_ms: int) -> dict[str, Any]:
+    """Convert a message. A gap has no time of its own, and gets `t_ms`."""
     position = {"id": str(message.id)} if message.id is not None else {}
-    return {"event": message.event, **position, "data": msgspec.Raw(message.data)}
+    is_gap = message.event == "gap"
+    data = {"t": t_ms, **msgspec.json.decode(message.data)} if is_gap else msgspec.Raw(message.data)
+    return {"event": message.event, **position, "data": data}
 
 
 def _matches_state(entry: dict[str, Any], selected: StreamFilter) -> bool:

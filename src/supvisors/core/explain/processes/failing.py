@@ -66,7 +66,7 @@ def crash_loops(evidence: Evidence) -> Iterator[Finding]:
                 with_outlook(warning, cluster, outcome),
                 stays.with_outlook(f"it keeps crashing ({ended})", cluster, outcome),
                 crashes.host,
-                stays.actions(cluster, outcome),
+                [*stays.actions(cluster, outcome), *remedies.for_crash_loop(process, address.name)],
             )
 
 

@@ -11,7 +11,7 @@ from supvisors.core.operators.command import DesiredCommand, MasterlessCommand, 
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import ProgramWait, runs_on
 from supvisors.core.operators.waiting import Wait
-from supvisors.core.protocol.limits import Name
+from supvisors.core.protocol.limits import Name, Names
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
@@ -20,9 +20,12 @@ from supvisors.domain.model import application_of
 
 
 class Drain(DesiredCommand, frozen=True, tag="drain"):
-    """Moves the programs of a host elsewhere, and starts no more on it."""
+    """Moves the programs of some hosts elsewhere, and starts no more on them.
 
-    names: tuple[Name]
+    The hosts are drained in one step, so that no program moves from one of them to another.
+    """
+
+    names: Names
 
     kind = CauseKind.DRAIN
 
@@ -30,14 +33,18 @@ class Drain(DesiredCommand, frozen=True, tag="drain"):
         return replace(super().cause(timestamp), address=self.names[0])
 
     def records(self, core: Components, cause: Cause) -> Records:
-        yield DesiredState("", cause.address, stop=cause)
+        for host in self.names:
+            self.check_host(core, host)
+            yield DesiredState("", host, stop=replace(cause, address=host, subject=host))
 
     def wait(self, core: Components) -> Wait:
         return _DrainWait(core, self)
 
     def why_skipped(self, slot: Slot) -> str:
         is_there = any(run.address in self.names for run in slot.live_runs)
-        return command_texts.left_running(slot, is_drain=True) if is_there else ""
+        return (
+            command_texts.left_running(slot, is_drain=True) if is_there and not slot.replica else ""
+        )
 
 
 class Undrain(MasterlessCommand, frozen=True, tag="undrain"):
@@ -59,12 +66,13 @@ class _DrainWait(ProgramWait):
 
     def __init__(self, core: Components, command: Drain) -> None:
         super().__init__(core, command)
-        (self._drained,) = command.names
+        self._drained = command.names
 
         # By the time of the master's reply, an application may have left the host already.
         names = {
             application_of(each.slot.namespec)
-            for each in core.control_loop.of_host(self._drained)
+            for host in self._drained
+            for each in core.control_loop.of_host(host)
             if self._may_run_there(each) or each.status.reason is Reason.HOST_SHUT_DOWN
         }
         self._applications = sorted(filter(core.slots.is_managed, names))
@@ -72,12 +80,16 @@ class _DrainWait(ProgramWait):
     def outcomes(self) -> Iterator[SlotOutcome]:
         for name in self._applications:
             for each in self.core.control_loop.of_application(name):
+                # Each host has its own copy of such a program, which is not meant to move.
+                if each.slot.replica:
+                    continue
                 is_leaving = self._awaits_first_attempt_elsewhere(each)
                 if is_leaving or self.is_cause_of(each) or self._may_run_there(each):
                     yield each
 
     def has_arrived(self, outcomes: Sequence[SlotOutcome]) -> bool:
-        return self.core.desired.get("", self._drained).timestamp >= self.timestamp
+        records = (self.core.desired.get("", host) for host in self._drained)
+        return all(record.timestamp >= self.timestamp for record in records)
 
     def is_final(self, outcome: SlotOutcome) -> bool:
         # A duplicate may still be stopping.
@@ -92,7 +104,7 @@ class _DrainWait(ProgramWait):
 
     def wanted_replacement(self, outcome: SlotOutcome) -> bool:
         # A pending rolling restart hides the drain as the cause of a program's status.
-        return runs_on(outcome, self._drained) or self.is_cause_of(outcome)
+        return self._runs_there(outcome) or self.is_cause_of(outcome)
 
     def excuses_failure(self, outcome: SlotOutcome) -> bool:
         # A script that the move has repeated may fail because it has already done its work.
@@ -104,7 +116,7 @@ class _DrainWait(ProgramWait):
     def obstacle(self, outcome: SlotOutcome) -> str:
         slot = outcome.slot
 
-        # It should have moved, but is disabled or a replica.
+        # It should have moved, but is disabled or paused.
         if left := command_texts.left_running(slot, is_drain=True):
             return left
 
@@ -117,23 +129,27 @@ class _DrainWait(ProgramWait):
         return ""
 
     def problems(self, outcomes: Sequence[SlotOutcome]) -> list[str]:
-        returned = command_texts.after_failed_drain([each.slot for each in outcomes], self._drained)
-        problems = super().problems(outcomes)
-        return [returned, *problems] if returned else problems
+        slots = [each.slot for each in outcomes]
+        returned = (command_texts.after_failed_drain(slots, host) for host in self._drained)
+        return [*filter(None, returned), *super().problems(outcomes)]
 
     def failure(self, problems: Sequence[str]) -> str:
-        headline = f"{self._drained} is drained, but not everything has moved"
+        verb = "are" if len(self._drained) > 1 else "is"
+        headline = f"{', '.join(self._drained)} {verb} drained, but not everything has moved"
         return super().failure([headline, *problems])
 
     def _may_run_there(self, outcome: SlotOutcome) -> bool:
-        is_held = unreachable_unfenced_host(self.core.cluster, outcome.slot) == self._drained
-        return is_held or runs_on(outcome, self._drained)
+        is_held = unreachable_unfenced_host(self.core.cluster, outcome.slot) in self._drained
+        return is_held or self._runs_there(outcome)
+
+    def _runs_there(self, outcome: SlotOutcome) -> bool:
+        return any(runs_on(outcome, host) for host in self._drained)
 
     def _awaits_first_attempt_elsewhere(self, outcome: SlotOutcome) -> bool:
         """Return whether a program that was retried in place is being tried on its next host."""
         run = outcome.slot.run
-        if run is None or outcome.slot.replica:
+        if run is None:
             return False
         if outcome.status.reason is Reason.BACK_OFF:
-            return run.address == self._drained
-        return outcome.status.reason is Reason.RETRYING and run.previous_address == self._drained
+            return run.address in self._drained
+        return outcome.status.reason is Reason.RETRYING and run.previous_address in self._drained
