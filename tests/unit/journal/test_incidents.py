@@ -322,3 +322,17 @@ def test_a_restarted_process_does_not_count_as_moved_when_its_application_moves_
 def test_a_move_is_listed_although_its_crash_has_not_been_reported() -> None:
     plan = entry(10, "plan", "shop", code="plan_began", cause="recovery", why="it leaves beta")
     assert story(plan) == ["shop was affected by a failure (it leaves beta)"]
+
+
+def test_a_drain_whose_first_target_fails_has_its_last_host_and_its_whole_outage() -> None:
+    assert (
+        story(
+            intent(10, "beta", "drained"),
+            event(10, "STOPPED", "beta", "operator"),
+            event(11, "RUNNING", "gamma", "operator", "beta"),
+            event(20, "STOPPED", "gamma", "recovery"),
+            outage(20, 22),
+            event(28, "RUNNING", "delta", "recovery", "gamma"),
+        )[0]
+        == "an operator drained beta; shop moved to delta; down for up to 18 s"
+    )
