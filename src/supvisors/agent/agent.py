@@ -696,9 +696,8 @@ class Agent:
         health = summary.application_health if summary.master and summary.quorum else {}
         now_ms = wall_clock_ms()
         self._events.availability.observe(now_ms, health)
-        affected = (each for problem in summary.problems for each in problem["processes"])
-        moving = (each["namespec"] for each in affected if each["is_moving"])
-        self._events.history.add_outages(now_ms, health, moving)
+        planned = (name for plan in summary.plans for name in (*plan["active"], *plan["waiting"]))
+        self._events.history.add_outages(now_ms, health, planned)
         port = self._config.settings.event_port if self._events.has_local_port else None
         return SummaryUpdate(summary, port, self._core.ips())
 

@@ -236,13 +236,13 @@ class SystemHistory:
                 self._has_started_up = True
 
     def add_outages(
-        self, now_ms: int, health: Mapping[str, str], moving: Iterable[str] = ()
+        self, now_ms: int, health: Mapping[str, str], planned: Iterable[str] = ()
     ) -> None:
         """Add an entry for each outage that has ended.
 
         Args:
             health: it is empty while it is unknown.
-            moving: the processes of a lost host that have yet to work on their new host.
+            planned: the processes that a plan in progress has yet to start or stop.
         """
         # An application is also Down before its first start after a boot, which is no outage.
         if not self._has_started_up:
@@ -257,8 +257,8 @@ class SystemHistory:
         # An operator has started the service again, and it has yet to pass its readiness check.
         down += [name for name in before if health.get(name) == HealthLevel.PROGRESSING]
 
-        # Its database works, but its web server still waits for an init job.
-        down += before.keys() & map(application_of, moving)
+        # Degraded hides Progressing, as while a web server waits for an init job after a failover.
+        down += before.keys() & map(application_of, planned)
         self._down_since_ms = {name: before.get(name, now_ms) for name in down}
         for name, since_ms in before.items():
             if name in health and name not in self._down_since_ms:

@@ -113,15 +113,13 @@ def test_outage_lasts_until_the_init_job_has_let_the_web_server_start(
 def test_a_killed_supervisord_is_one_incident_with_its_moves(
     context: BrowserContext, shop: Shop
 ) -> None:
+    # Without a program that stays, the agent of that host exits too.
+    assert run("stop", "camera", "-c", shop.conf).returncode == 0
     tab = Tab(context, shop.admin, "timeline")
     shop.cluster.signal_supervisord("beta", signal.SIGKILL)
-    wait_for(lambda: shop.supervisords["alpha"].info("shop:web")["pid"], timeout_s=90)
-    pause(8)
-    print(run("history", "-v", "-c", shop.conf).stdout, run("history", "-c", shop.conf).stdout)
-    print(
-        run("events", "--since", "5m", "--until", "now", "--json", "-c", shop.conf).stdout[-9000:]
-    )
-    incidents = tab.main.get_by_role("gridcell", name=re.compile("^beta "))
-    expect(incidents).to_have_text(
-        [re.compile("lost its supervisord; shop.* moved to alpha")], timeout=3000
-    )
+    wait_for(lambda: "beta: has shut down" in run("history", "-v", "-c", shop.conf).stdout)
+
+    summary = re.compile("lost its supervisord; shop moved to alpha")
+    expect(tab.main.get_by_role("gridcell", name=re.compile("^beta "))).to_have_text([summary])
+    assert "shut down" not in run("history", "-c", shop.conf).stdout
+    shop.cluster.kill_host("beta")

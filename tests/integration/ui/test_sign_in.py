@@ -33,5 +33,5 @@ def test_page_is_live_over_tls_until_its_token_expires(browser: Browser, tmp_pat
         assert tab.page.url.startswith("https://")
         expect(tab.row("alpha")).to_contain_text("RUNNING")
 
-        expect(tab.page.locator("body")).to_contain_text("expired")
+        expect(tab.page.locator("body")).to_contain_text("no longer valid")
         expect(tab.page.locator("body")).not_to_contain_text("RUNNING")

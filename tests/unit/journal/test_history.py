@@ -254,6 +254,14 @@ def test_outage_lasts_until_the_started_service_is_ready() -> None:
     assert [(each.first_ms, each.t_ms) for each in history.since(0)] == [(1000, 3000)]
 
 
+def test_outage_of_a_degraded_application_lasts_while_its_programs_are_being_started() -> None:
+    history = history_in(SupvisorsState.OPERATION)
+    history.add_outages(1000, {"shop": "Down", "blog": "Degraded"})
+    history.add_outages(2000, {"shop": "Degraded", "blog": "Degraded"}, ["shop:web", "blog:web"])
+    history.add_outages(3000, {"shop": "Degraded", "blog": "Degraded"})
+    assert [(e.who, e.first_ms, e.t_ms) for e in history.since(0)] == [("shop", 1000, 3000)]
+
+
 def test_outages_of_a_crash_loop_do_not_fill_the_history() -> None:
     history = history_in(SupvisorsState.OPERATION)
     for second, level in enumerate(["Down", "Degraded"] * 100):

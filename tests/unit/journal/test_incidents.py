@@ -336,3 +336,13 @@ def test_a_drain_whose_first_target_fails_has_its_last_host_and_its_whole_outage
         )[0]
         == "an operator drained beta; shop moved to delta; down for up to 18 s"
     )
+
+
+def test_the_exit_of_an_agent_whose_supervisord_has_died_is_no_shutdown() -> None:
+    assert story(
+        host(10, "beta", cause="orphaned"),
+        event(12, "STOPPED", "beta", "host_lost"),
+        entry(13, "loss", "beta", code="host_shut_down"),
+        event(14, "RUNNING", "gamma", "shutdown", "beta"),
+        outage(12, 14),
+    ) == ["beta lost its supervisord; shop moved to gamma; down for about 2 s"]

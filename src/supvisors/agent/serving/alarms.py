@@ -67,8 +67,9 @@ class Alarms:
         # A host that is cut off cannot know whether an application runs elsewhere.
         is_informed = view is not None and view.master is not None and view.has_quorum
         levels = self._watch.levels if is_informed else {}
-        moving = (each.namespec for each in view.findings if each.is_moving) if view else ()
-        self._events.history.add_outages(wall_clock_ms(), levels, moving)
+        plans = view.plans if view is not None else ()
+        planned = (name for plan in plans for name in (*plan.active, *plan.waiting))
+        self._events.history.add_outages(wall_clock_ms(), levels, planned)
 
     def update(self, raised: tuple[AlarmStatus, ...] | None) -> None:
         """Publish how the alarms differ from the previous ones. None leaves them unchanged."""

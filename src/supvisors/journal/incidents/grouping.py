@@ -192,11 +192,13 @@ class Grouping:
         incident = self._unfinished(kind, entry.who)
         if incident is None:
             incident = self._begin(kind, entry.who, title, entry)
-
-            # A host that has lost only its supervisord still sends heartbeats.
-            if entry.cause != "orphaned" and 0 < entry.first_ms < entry.date_ms:
+            if incident.is_silent_loss and 0 < entry.first_ms < entry.date_ms:
                 incident.last_heartbeat_ms = entry.first_ms
-        elif entry.code != "host_lost":
+
+            # The agent of a dead supervisord stops the programs, and then reports a shutdown.
+            if entry.cause == "orphaned":
+                self._by_subject[Kind.SHUTDOWN, entry.who].append(incident)
+        elif entry.code != "host_lost" and incident.kind is kind:
             incident.title = title  # a shutdown has finished
 
         if kind is Kind.DRAIN:
@@ -393,7 +395,7 @@ class Grouping:
             if stop.at_ms <= entry.first_ms + EARLY_MS or stop.incident.kind is Kind.LOSS
         )
 
-        heartbeats_ms = [cause.last_heartbeat_ms for cause in causes if cause.kind is Kind.LOSS]
+        heartbeats_ms = [cause.last_heartbeat_ms for cause in causes if cause.is_silent_loss]
         began_ms = None
         if None not in heartbeats_ms:
             began_ms = min([entry.first_ms, *filter(None, heartbeats_ms)])

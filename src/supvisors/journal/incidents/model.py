@@ -173,6 +173,11 @@ class Incident:
     down_now: list[str] = field(default_factory=list)
     entries: list[Entry] = field(default_factory=list)
 
+    @property
+    def is_silent_loss(self) -> bool:
+        """Whether a host has failed some time before that was noticed, unlike its supervisord."""
+        return self.kind is IncidentKind.LOSS and self.opening.cause != "orphaned"
+
     def last_start_ms(self, application: str) -> int:
         """Return when the last of an application's processes was RUNNING again, or 0."""
         starts = (each for each in self.recovered.values() if each.application == application)
