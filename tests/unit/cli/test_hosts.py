@@ -33,9 +33,9 @@ def test_drain_calls_the_agent_and_prints_the_result(
 ) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
-        drain("beta", no_wait=not wait, conf=conf)
+        drain(("beta",), no_wait=not wait, conf=conf)
         assert capsys.readouterr().out == message
-        drain("beta", no_wait=not wait, conf=conf, as_json=True)
+        drain(("beta",), no_wait=not wait, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "drain", "result": True}
     assert (
         stub.asked
@@ -64,7 +64,7 @@ def test_drain_to_an_outdated_host_needs_confirmation(
         patch.setattr(sys.stdin, "isatty", lambda: is_terminal)
         patch.setattr(click, "confirm", lambda _question: answer)
         with suppress(CommandError):
-            drain("beta", yes=yes, conf=conf)
+            drain(("beta",), yes=yes, conf=conf)
     assert ("examine_host", "gamma") in stub.asked
     assert (("drain", "beta", True) in stub.asked) is is_drained
 
