@@ -58,8 +58,7 @@ def test_instances_each_keeps_one_copy_per_host_through_changes(tmp_path: Path) 
 def two_hosts_come_back(hosts: LiveCluster) -> None:
     """Restart a host whose copy was stopped manually, and a host that is drained."""
     rpc = hosts.by_name["alpha"].rpc().supvisors
-    with pytest.raises(Fault, match="e:e stays on gamma"):
-        rpc.drain("gamma", True)
+    assert rpc.drain("gamma", True)
     wait_copies(hosts, "e:e", ["alpha", "gamma"])
     begin = now()
     hosts.kill_host("gamma")

@@ -24,21 +24,22 @@ ADDRESSES = [{"address_name": "alpha"}, {"address_name": "beta"}]
 @pytest.mark.parametrize(
     ("wait", "message"),
     [
-        (True, "beta is drained, until 'supvisors undrain beta'\n"),
+        (True, "still running on beta: ntp:ntp\nbeta is drained, until 'supvisors undrain beta'\n"),
         (False, "the drain of beta was requested; 'supvisors status --plans' shows the progress\n"),
     ],
 )
 def test_drain_calls_the_agent_and_prints_the_result(
     wait: bool, message: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    stub = Stub()
+    clock = {"application_name": "ntp", "process_name": "ntp", "addresses": ["alpha", "beta"]}
+    stub = Stub(get_all_process_info=[clock])
     with serving(stub, tmp_path) as conf:
         drain(("beta",), no_wait=not wait, conf=conf)
         assert capsys.readouterr().out == message
         drain(("beta",), no_wait=not wait, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "drain", "result": True}
     assert (
-        stub.asked
+        stub.requests
         == [("check_configuration", "beta"), ("plan_drain", "beta"), ("drain", "beta", wait)] * 2
     )
 

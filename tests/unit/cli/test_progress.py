@@ -149,7 +149,7 @@ def test_ctrl_c_stops_waiting_but_does_not_cancel_the_operation(tmp_path: Path) 
     ("command", "method", "what"),
     [
         (partial(directors.promote, "beta"), "promote", "beta to become a director"),
-        (partial(drain.drain, "beta"), "drain", "the drain of beta"),
+        (partial(drain.drain, ("beta",)), "drain", "the drain of beta"),
         (partial(shutdown.shutdown, yes=True), "shutdown", "the cluster to accept the command"),
         (partial(roster.replace, "beta"), "replace_address", "the cluster to store the change"),
     ],

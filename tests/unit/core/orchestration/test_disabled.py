@@ -69,7 +69,8 @@ def test_drain_leaves_a_disabled_replica_running() -> None:
     cluster.set_intent("disabled", "shop:each")
     request = cluster.ask_master("drain", LOCAL)
     assert cluster.execute_all() == []
-    assert "shop:each was left running on alpha" in fault_and_text(cluster, request)[1]
+    assert fault_and_text(cluster, request) == ("", "")
+    assert LOCAL in cluster.where("shop:each")
 
 
 def test_application_restart_after_a_crash_skips_the_disabled_program() -> None:
