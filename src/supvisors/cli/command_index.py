@@ -69,7 +69,7 @@ INDEX: Final = {
         "drain": ("commands.drain",
             "Move programs off a host, for example before maintenance.", False),
         "undrain": ("commands.drain",
-            "Allow programs to start on a drained host again.", True),
+            "Allow programs to start on a drained host again.", False),
         "pause": ("commands.pause",
             "Keep applications where they are during maintenance.", False),
         "resume": ("commands.pause",

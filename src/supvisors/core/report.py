@@ -17,6 +17,7 @@ from supvisors.core.explain.diagnosis import (
     stalled_supervisords,
     why_no_master,
 )
+from supvisors.core.explain.drains import drain_warnings
 from supvisors.core.explain.health import ranked_warnings
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.explain.pauses import pause_warnings
@@ -371,6 +372,9 @@ class SelfReport:
         deployments = self._orchestrator.deployments.stored()
         findings += map(Finding, deployment_warnings(deployments))
         findings += map(Finding, pause_warnings(self._orchestrator.desired))
+        if not is_member:  # it sees only a part of the hosts
+            up = [each.name for each in self._addresses if each.state is AddressState.RUNNING]
+            findings += map(Finding, drain_warnings(intents, up))
 
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)

@@ -21,3 +21,9 @@ def in_words(names: Sequence[str], conjunction: str = "and") -> str:
 def first_names(names: Sequence[str], shown: int) -> str:
     """Return "a, b, c", or "a, b and 3 more" if there are more than `shown` names."""
     return in_words(abridged(names, shown)) if len(names) > shown else ", ".join(names)
+
+
+def names_are(names: Sequence[str]) -> str:
+    """Return "alpha is" or "alpha, beta are", without repeated names."""
+    distinct = list(dict.fromkeys(names))
+    return f"{', '.join(distinct)} {'are' if len(distinct) > 1 else 'is'}"

@@ -139,10 +139,11 @@ def test_hostile_log_output_and_a_slow_search_do_no_harm(
     assert tab.inspect("output") == []
     tab.button("Regular expression").click()
     search = tab.main.get_by_label("Search the output")
+    (slow,) = tab.page.workers
     for pattern, problem in (("(x+x+)+y", "too slow"), ("(", "Invalid regular expression")):
         search.fill(pattern)
         expect(tab.main.get_by_role("alert")).to_contain_text(problem)
-    wait_for(lambda: tab.page.evaluate("true") and not tab.page.workers, lambda: "a worker runs")
+    wait_for(lambda: tab.page.evaluate("true") and slow not in tab.page.workers, "it has ended")
     search.fill("^A.t")
     expect(log.get_by_role("paragraph")).to_have_text(["after"])
     expect(log.locator("mark")).to_have_text("aft")
@@ -176,7 +177,7 @@ def test_log_viewer_supports_pause_search_and_scrolling_back(
     expect(log.get_by_text("last")).to_be_in_viewport()
     tab.main.get_by_label("Search the output").fill("LINE 19")
     expect(log.locator("mark")).to_have_text(["line 19"] * 11)
-    expect(tab.main).to_contain_text(re.compile(r"12 of 2\d\d lines"))
+    expect(tab.main).to_contain_text(re.compile(r"11 of 2\d\d lines"))
 
 
 def test_log_viewer_keeps_a_scroll_that_coincides_with_an_update(

@@ -75,10 +75,10 @@ def test_undrain_prints_the_result_or_the_error(
 ) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
-        undrain("beta", conf=conf)
+        undrain(("beta",), conf=conf)
         stub.answers["undrain"] = refused("FAILED", "beta is not drained")
         with pytest.raises(CommandError, match="beta is not drained"):
-            undrain("beta", conf=conf)
+            undrain(("beta",), conf=conf)
     assert capsys.readouterr().out == "beta is no longer drained\n"
     assert stub.asked == [("undrain", "beta")] * 2
 

@@ -42,7 +42,15 @@ function itemOf(spec: TableSpec, name: string, label: string): Item {
   return { name, action, off: disabledReason(action) };
 }
 
-/** `steps` has the names in the order of sending. A step begins when the previous one has ended. */
+/** Returns the items to send, divided and ordered as `steps` has their names. */
+function inSteps(items: Item[], steps: string[][]): Item[][] {
+  const stepOf = new Map(steps.flatMap((names, step) => names.map((name) => [name, step])));
+  const sent = items.filter(({ off }) => !off);
+  const byStep = Map.groupBy(sent, ({ name }) => stepOf.get(name) ?? 0);
+  return [...byStep].sort(([a], [b]) => a - b).map(([, members]) => members);
+}
+
+/** Sends the commands. A step begins when the previous one has ended. */
 async function start(spec: TableSpec, title: string, items: Item[], steps: string[][]) {
   const run: Run = { title, results: new Map(), isCancelled: false };
   const report = (name: string, result: Result) => {
@@ -60,10 +68,7 @@ async function start(spec: TableSpec, title: string, items: Item[], steps: strin
       if (!off) report(name, await resultOf(action));
     }
   };
-  const stepOf = new Map(steps.flatMap((names, step) => names.map((name) => [name, step])));
-  const sent = items.filter(({ off }) => !off);
-  const byStep = Map.groupBy(sent, ({ name }) => stepOf.get(name) ?? 0);
-  for (const [, members] of [...byStep].sort(([a], [b]) => a - b)) {
+  for (const members of inSteps(items, steps)) {
     const queue = members.values();
     await Promise.all(Array.from({ length: COMMANDS_MAX }, () => work(queue)));
   }
@@ -116,13 +121,15 @@ function Confirm({ spec, items, end }: ConfirmProps) {
       {problem && <p class="problem">The start order is unknown: {problem}</p>}
       {isStop && <Dependents found={value} />}
       <ul class="scroll preview bulk-items" tabIndex={0} aria-label="Selected rows">
-        {[...sent, ...skipped].slice(0, LISTED_MAX).map(({ name, action, off }) => (
-          <li key={name}>
-            <bdi>{name}</bdi>
-            <span class="quiet">{off ? `Skipped: ${off}` : action.consequence}</span>
-            {!off && action.dryRun && <Preview dryRun={action.dryRun} />}
-          </li>
-        ))}
+        {[...inSteps(items, steps).flat(), ...skipped]
+          .slice(0, LISTED_MAX)
+          .map(({ name, action, off }) => (
+            <li key={name}>
+              <bdi>{name}</bdi>
+              <span class="quiet">{off ? `Skipped: ${off}` : action.consequence}</span>
+              {!off && action.dryRun && <Preview dryRun={action.dryRun} />}
+            </li>
+          ))}
         <More count={items.length} />
       </ul>
       <div class="controls choices">

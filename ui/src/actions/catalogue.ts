@@ -350,6 +350,14 @@ function drainAction(names: string[]): Action {
   };
 }
 
+const undrainAction = (names: string[]): Action => ({
+  label: "Undrain",
+  title: `Undrain ${formatList(names)}`,
+  command: "undrain",
+  params: { name: names.join() },
+  forSeveral: undrainAction,
+});
+
 export function hostActions(name: string): Action[] {
   const params = { name };
   const isDrained = intents.value.has(`address ${name}`);
@@ -357,7 +365,7 @@ export function hostActions(name: string): Action[] {
   const own = name === seenBy.value && "a host cannot fence itself; use the web UI of another host";
   return about(name, [
     { ...drainAction([name]), off: isDrained && "the host is already drained" },
-    { label: "Undrain", command: "undrain", params, off: !isDrained && "the host is not drained" },
+    { ...undrainAction([name]), off: !isDrained && "the host is not drained" },
     {
       label: "Fence",
       command: "fence",

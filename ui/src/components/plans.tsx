@@ -9,7 +9,7 @@ const STEPS_MAX = 200;
 export function Steps({ run }: { run: DryRun }) {
   return (
     <div class="steps">
-      {[...run.problems, ...(run.risks ?? []), ...(run.warnings ?? [])].map((text) => (
+      {[...(run.warnings ?? []), ...run.problems, ...(run.risks ?? [])].map((text) => (
         <p class="problem" key={text}>
           {text}
         </p>

@@ -234,7 +234,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         <Choice
           label="Host"
           value={on}
-          options={[["", "Where it runs"], ...hosts.names.value]}
+          options={[["", "All copies"], ...hosts.names.value]}
           choose={(on) => go(linkWith({ on }))}
         />
         {!isCompact && (

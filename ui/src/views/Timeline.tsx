@@ -111,7 +111,7 @@ interface EntryGridProps {
   label: string;
   history: History;
   entries: Entry[];
-  /** Incidents are unfolded at first, to show what a search has found. */
+  /** Incidents are unfolded at first, to show what a filter has found. */
   unfolds?: boolean;
   scope?: string;
   empty?: string;
@@ -198,7 +198,12 @@ export function OwnTimeline({ filter }: { filter: Filter }) {
         </span>
         <a href={linkTo("timeline", filter)}>Open in the timeline</a>
       </p>
-      <EntryGrid label="Related events" history={history} entries={rowsOf(history, filter)} />
+      <EntryGrid
+        label="Related events"
+        history={history}
+        entries={rowsOf(history, filter)}
+        unfolds
+      />
     </>
   );
 }
@@ -317,7 +322,7 @@ export function Timeline() {
         label="Timeline"
         history={history}
         entries={rows}
-        unfolds={!!find}
+        unfolds={!!(find || state || host || application || process)}
         scope={`${filterScope()} ${span} ${until} ${kind}`}
         empty="No events in this period match the filter."
       />

@@ -10,26 +10,26 @@ from supvisors.agent.handlers.context import (
     to_master,
 )
 from supvisors.core.operators.commands.drain import Drain, Undrain
+from supvisors.domain.name_lists import names_are
 
 
-def hosts_in(name: str) -> list[str]:
-    """Return the distinct hosts that the argument of a drain names."""
-    return list(dict.fromkeys(each.strip() for each in name.split(",")))
+def hosts_in(context: CommandContext, name: str) -> list[str]:
+    """Return the distinct hosts that an argument names, or raise `CommandRejectedError`."""
+    hosts = list(dict.fromkeys(each.strip() for each in name.split(",")))
+    for host in hosts:
+        lookup.check_address(context.addresses, host)
+    return hosts
 
 
 def drain(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
     """Move the managed programs of some hosts to others, and start no more programs on them."""
     view = context.view
-    named = hosts_in(name)
-    for host in named:
-        lookup.check_address(view.addresses, host)
-
-    hosts = [each for each in named if lookup.desired_state(view, "address", each) != "drained"]
-    if not hosts:
+    named = hosts_in(context, name)
+    if not (hosts := [each for each in named if not _is_drained(context, each)]):
         raise CommandRejectedError(
             "FAILED",
-            f"{', '.join(named)} {'are' if len(named) > 1 else 'is'} already drained. Hint: run "
-            f"'supvisors undrain {' '.join(named)}' to undo that",
+            f"{names_are(named)} already drained. Hint: run 'supvisors undrain {' '.join(named)}' "
+            "to undo that",
         )
     lookup.check_master(view)
     lookup.check_quorum(view)
@@ -37,8 +37,14 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
 
 
 def undrain(context: CommandContext, name: str) -> Deferred[bool]:
-    """Allow programs to be started on a drained host again."""
-    lookup.check_address(context.addresses, name)
-    if lookup.desired_state(context.view, "address", name) != "drained":
-        raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to undo")
-    return to_master(Undrain((name,)))
+    """Allow programs to be started on some drained hosts again."""
+    named = hosts_in(context, name)
+    if not (hosts := [each for each in named if _is_drained(context, each)]):
+        raise CommandRejectedError(
+            "FAILED", f"{names_are(named)} not drained: there is nothing to undo"
+        )
+    return to_master(Undrain(tuple(hosts)))
+
+
+def _is_drained(context: CommandContext, host: str) -> bool:
+    return lookup.desired_state(context.view, "address", host) == "drained"

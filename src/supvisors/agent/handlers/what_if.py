@@ -132,7 +132,7 @@ def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
 
         # An operator may drain both standbys first, and then switch them off together.
         view = context.view
-        hosts = drain.hosts_in(name)
+        hosts = drain.hosts_in(context, name)
         drained = {*hosts, *(each.name for each in view.intents if each.wanted == "drained")}
         body = _with_fencing(context, body, drained)
 

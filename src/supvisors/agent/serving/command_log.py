@@ -29,7 +29,7 @@ def logged(call: Invocation, message: str, write: Callable[[LogEntry], None]) ->
         if fault and fault not in _CARRIED_OUT:
             is_public = fault in _ABOUT_THE_CLUSTER and spec.role is Role.OPERATE
             why = text if is_public else fault
-            write(LogEntry("command failed", (*fields, ("why", why)), code="command_failed"))
+            write(LogEntry("command rejected", (*fields, ("why", why)), code="command_failed"))
         call.send(result=result, fault=fault, text=text)
 
     return replace(call, send=send)

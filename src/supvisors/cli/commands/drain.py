@@ -7,7 +7,6 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.boot_check import warn_if_unbootable
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import (
-    address_argument,
     addresses_argument,
     json_option,
     no_wait_option,
@@ -16,6 +15,7 @@ from supvisors.cli.remote.planned_move import confirm_move, print_new_hosts
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import yes_option
+from supvisors.domain.name_lists import names_are
 
 
 @top_level("Manage hosts", 20)
@@ -60,6 +60,7 @@ def drain(
     restart.
     """
     agent = server.connect(conf)
+    addresses = tuple(dict.fromkeys(addresses))
     for address in addresses:
         warn_if_unbootable(agent, address)
 
@@ -69,17 +70,16 @@ def drain(
     if not (no_wait or as_json):
         print_new_hosts(agent, planned, left=addresses)
 
-    verb = "are" if len(addresses) > 1 else "is"
-    done = f"{names} {verb} drained, until 'supvisors undrain {' '.join(addresses)}'"
+    done = f"{names_are(addresses)} drained, until 'supvisors undrain {' '.join(addresses)}'"
     print_result("drain", True, requested(f"drain of {names}") if no_wait else done, as_json)
 
 
-@top_level("Manage hosts", 30, several=True)
-@address_argument
+@top_level("Manage hosts", 30)
+@addresses_argument
 @json_option
 @conf_option
-def undrain(address: str, as_json: bool = False, conf: str | None = None) -> None:
+def undrain(addresses: tuple[str, ...], as_json: bool = False, conf: str | None = None) -> None:
     """Allow programs to start on a drained host again."""
     with waiting_for("the cluster to store the change"):
-        server.connect(conf).undrain(address)
-    print_result("undrain", True, f"{address} is no longer drained", as_json)
+        server.connect(conf).undrain(",".join(addresses))
+    print_result("undrain", True, f"{names_are(addresses)} no longer drained", as_json)

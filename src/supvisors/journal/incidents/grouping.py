@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from supvisors.domain.model import CauseCode
+from supvisors.domain.model import CauseCode, application_of
 from supvisors.journal.incidents.model import (
     EARLY_MS,
     SETTLING_MS,
@@ -104,6 +104,8 @@ class Grouping:
         self._awaited: dict[tuple[str, str], Incident] = {}
         #: By application, the latest start on a new host, and the incident that has caused it.
         self._arrivals: dict[str, tuple[Entry, Incident]] = {}
+        #: By such an incident and application, the starts of processes that have moved on.
+        self._onward_starts = defaultdict[tuple[Incident, str], dict[str, Entry]](dict)
         #: By process and host, the latest event.
         self._last_events: dict[tuple[str, str], Entry] = {}
         self._host_failures: list[_Moment] = []
@@ -352,14 +354,19 @@ class Grouping:
         return cause
 
     def _note_diversion(self, event: Entry) -> None:
-        """Extend a move if a process leaves its new host at once, as with a broken release."""
+        """Extend a move if all its processes leave their new host at once, as if it is broken."""
         arrival, move = self._arrivals.get(event.application, (event, None))
         is_soon = event.date_ms <= arrival.date_ms + SETTLING_MS
-        if move is not None and is_soon and event.who in move.stopped:
+        if move is None or not is_soon or event.state != "RUNNING":
+            return
+
+        starts = self._onward_starts[move, event.application]
+        starts[event.who] = event
+        moved = {name for name in move.stopped if application_of(name) == event.application}
+        if moved <= starts.keys():
             self._arrivals[event.application] = event, move
             move.diverted.add(event.application)
-            if event.state == "RUNNING":
-                move.recovered[event.who] = event
+            move.recovered |= starts
 
     # --- pass 3: entries that follow an incident without naming it -------------------------
 

@@ -46,7 +46,7 @@ def test_each_command_takes_only_its_own_fields(action: str, expected: Request) 
     "value",
     [
         {"action": "DesiredCommand"},
-        {"action": "undrain", "names": ["a", "b"]},
+        {"action": "drain", "names": []},
         {"action": "start_process", "names": []},
         {"action": "conciliate"},
         {"action": "restore"},

@@ -11,12 +11,13 @@ from supvisors.core.operators.command import DesiredCommand, MasterlessCommand, 
 from supvisors.core.operators.components import Components
 from supvisors.core.operators.program_wait import ProgramWait, runs_on
 from supvisors.core.operators.waiting import Wait
-from supvisors.core.protocol.limits import Name, Names
+from supvisors.core.protocol.limits import Names
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Reason, Slot, SlotOutcome, State
 from supvisors.core.reconciler.pauses import unreachable_unfenced_host
 from supvisors.core.reconciler.runs import has_ended_by_itself
 from supvisors.domain.model import application_of
+from supvisors.domain.name_lists import names_are
 
 
 class Drain(DesiredCommand, frozen=True, tag="drain"):
@@ -48,9 +49,12 @@ class Drain(DesiredCommand, frozen=True, tag="drain"):
 
 
 class Undrain(MasterlessCommand, frozen=True, tag="undrain"):
-    """Ends the drain of a host. Nothing moves back."""
+    """Ends the drain of some hosts, so that nothing leaves one of them for another.
 
-    names: tuple[Name]
+    Nothing moves back.
+    """
+
+    names: Names
 
     kind = CauseKind.UNDRAIN
 
@@ -58,7 +62,9 @@ class Undrain(MasterlessCommand, frozen=True, tag="undrain"):
         return replace(super().cause(timestamp), address=self.names[0])
 
     def records(self, core: Components, cause: Cause) -> Records:
-        yield DesiredState("", cause.address, start=cause)
+        for host in self.names:
+            self.check_host(core, host)
+            yield DesiredState("", host, start=replace(cause, address=host, subject=host))
 
 
 class _DrainWait(ProgramWait):
@@ -134,8 +140,7 @@ class _DrainWait(ProgramWait):
         return [*filter(None, returned), *super().problems(outcomes)]
 
     def failure(self, problems: Sequence[str]) -> str:
-        verb = "are" if len(self._drained) > 1 else "is"
-        headline = f"{', '.join(self._drained)} {verb} drained, but not everything has moved"
+        headline = f"{names_are(self._drained)} drained, but not everything has moved"
         return super().failure([headline, *problems])
 
     def _may_run_there(self, outcome: SlotOutcome) -> bool:
