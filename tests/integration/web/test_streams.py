@@ -92,6 +92,13 @@ def test_resuming_from_an_event_id_of_another_journal_reports_a_gap(host: Host) 
         assert next(messages)["event"] == "snapshot"
 
 
+def test_a_gap_in_the_history_has_the_same_time_under_any_filter(host: Host) -> None:
+    path = "history?header=event&after=a-1~other-7&since=1h"
+    gap, first, *_ = host.anonymous.get(path).json["items"]
+    assert (gap["event"], gap["data"]["t"]) == ("gap", first["data"]["t"])
+    assert host.anonymous.get(f"{path}&state=UNKNOWN").json["items"] == [gap]
+
+
 def test_stream_with_a_future_since_time_sends_no_earlier_event(host: Host) -> None:
     then_ms = time.time_ns() // 1_000_000 + 1500
     with host.anonymous.stream(f"events?since={then_ms}") as messages:

@@ -125,7 +125,7 @@ function journal(
     const entries: Entry[] = [];
     for (const { event, data } of items) {
       if (event === "event") entries.push(entryOfEvent(data));
-      else if (event === "gap") entries.push(entryOfGap(data, data.t ?? since));
+      else if (event === "gap") entries.push(entryOfGap(data, data.t ?? until));
     }
     return { entries, isComplete: !next, isFull: items.length >= keys.limit };
   };

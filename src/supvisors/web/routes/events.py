@@ -102,16 +102,21 @@ class EventRoutes:
             return entries, None
         t_ms = 0
         scanned = 0
+        # A gap has no time of its own. It ends with the next event, even one that is filtered out.
+        open_gaps: list[dict[str, Any]] = []
         async with aclosing(replay.pages()) as pages:
             async for page in pages:
                 for message in page:
-                    t_ms = max(t_ms, msgspec.json.decode(message.data).get("t", 0))
+                    own_ms = msgspec.json.decode(message.data).get("t", 0)
+                    t_ms = max(t_ms, own_ms)
+                    while own_ms and open_gaps:
+                        open_gaps.pop()["t"] = min(t_ms, until_ms)
                     if t_ms > until_ms:
                         return entries, None
                     scanned += 1
                     # The history entries already include the processes of a lost host.
                     if message.event != "lost" and selected.filter.passes(message):
-                        entries.append((t_ms, _item(message, max(t_ms, since_ms))))
+                        entries.append((t_ms, _item(message, until_ms, open_gaps)))
                     if message.id is not None and (len(entries) >= limit or scanned >= SCANNED_MAX):
                         return entries, (message.id, max(t_ms, since_ms - 1))
         return entries, None
@@ -134,11 +139,12 @@ class EventRoutes:
         ]
 
 
-def _item(message: StreamMessage, t_ms: int) -> dict[str, Any]:
-    """Convert a message. A gap has no time of its own, and gets `t_ms`."""
+def _item(message: StreamMessage, until_ms: int, gaps: list[dict[str, Any]]) -> dict[str, Any]:
+    """Convert a message. The data of a gap is also added to `gaps`, and lasts until `until_ms`."""
     position = {"id": str(message.id)} if message.id is not None else {}
-    is_gap = message.event == "gap"
-    data = {"t": t_ms, **msgspec.json.decode(message.data)} if is_gap else msgspec.Raw(message.data)
+    data: object = msgspec.Raw(message.data)
+    if message.event == "gap":
+        gaps.append(data := {"t": until_ms, **msgspec.json.decode(message.data)})
     return {"event": message.event, **position, "data": data}
 
 
