@@ -114,6 +114,8 @@ class ProcessDefinition:
     autorestart: bool
     stopwaitsecs: float
     startsecs: int = 1
+    uid: None = None
+    directory: None = None
     environment: dict[str, str] | None = None
     stdout_logfile: None = None
     stderr_logfile: None = None
