@@ -79,6 +79,9 @@ class ProcessTree:
             pending += new
         return [self._processes[pid] for pid in sorted(found) if pid in self._processes]
 
+    def has_children(self, pid: int) -> bool:
+        return any(self._processes[each].parent == pid for each in self._related.get(pid, ()))
+
     def orphans(self) -> list[ProcessStat]:
         """Return the children of this process and of its ancestors, which adopt any daemon."""
         reapers = {1}

@@ -162,6 +162,10 @@ class Families:
         if not may_end and hooks not in self.stopping:
             return False
 
+        # A scan from before this exit would count a daemon that has detached as a child.
+        if self._tree is not None and self._tree.has_children(pid):
+            self._tree = None
+
         main_exit = _main_exit(hooks, status)
         descendants = self.stopping.get(hooks) or self._descendants_of(hooks, pid)
         if not descendants.must_end(main_exit):
