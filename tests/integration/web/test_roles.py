@@ -45,6 +45,8 @@ def call(caller: Caller, method: str, path: str) -> Response:
         query = "?action=move&address=alpha"
     if path.endswith("/plans/start-any"):
         query = "?pattern=radio"
+    if path.endswith("/dependencies"):
+        query = "?names=radio,camera"
     return caller.call(method.upper(), path + query, Accept="application/json")
 
 
