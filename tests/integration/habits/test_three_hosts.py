@@ -61,7 +61,9 @@ def test_each_line_of_the_status_is_stopped_and_started_on_all_hosts(hosts: Live
     def apply(command: str, answer: str) -> None:
         def on(host: LiveHost) -> None:
             for name, state, *_ in map(str.split, host.ctl("status").splitlines()):
-                if (state in ("RUNNING", "STARTING")) == (command == "stop"):
+                # Supervisor itself reports an error if a program exits before the call returns.
+                is_due = (state in ("RUNNING", "STARTING")) == (command == "stop")
+                if is_due and name != "shop:launcher":
                     assert host.ctl(command, name) == f"{name}: {answer}\n", hosts.logs()
 
         with ThreadPoolExecutor() as pool:
