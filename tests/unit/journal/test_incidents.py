@@ -329,10 +329,12 @@ def test_a_drain_whose_first_target_fails_has_its_last_host_and_its_whole_outage
         story(
             intent(10, "beta", "drained"),
             event(10, "STOPPED", "beta", "operator"),
+            event(10, "STOPPED", "beta", "operator", who="shop:web"),
             event(11, "RUNNING", "gamma", "operator", "beta"),
             event(20, "STOPPED", "gamma", "recovery"),
             outage(20, 22),
-            event(28, "RUNNING", "delta", "recovery", "gamma"),
+            event(27, "RUNNING", "delta", "recovery", "gamma"),
+            event(28, "RUNNING", "delta", "operator", "gamma", who="shop:web"),
         )[0]
         == "an operator drained beta; shop moved to delta; down for up to 18 s"
     )
@@ -346,3 +348,12 @@ def test_the_exit_of_an_agent_whose_supervisord_has_died_is_no_shutdown() -> Non
         event(14, "RUNNING", "gamma", "shutdown", "beta"),
         outage(12, 14),
     ) == ["beta lost its supervisord; shop moved to gamma; down for about 2 s"]
+
+
+def test_a_crash_that_moves_one_process_soon_after_a_drain_does_not_change_its_result() -> None:
+    moves = *drained(10, "shop:db")[:2], *drained(10, "shop:web")[:2]
+    later = event(30, "RUNNING", "delta", "recovery", "gamma", who="shop:web")
+    assert story(intent(10, "beta", "drained"), *moves, later) == [
+        "an operator drained beta; shop moved to gamma",
+        "shop:web started on delta",
+    ]

@@ -349,7 +349,7 @@ class Grouping:
 
         if cause and event.address:
             self._arrivals[event.application] = event, cause
-        elif event.address and event.cause == CauseCode.RECOVERY:
+        if event.address and event.state == "RUNNING":
             self._note_diversion(event)
         return cause
 
@@ -357,13 +357,18 @@ class Grouping:
         """Extend a move if all its processes leave their new host at once, as if it is broken."""
         arrival, move = self._arrivals.get(event.application, (event, None))
         is_soon = event.date_ms <= arrival.date_ms + SETTLING_MS
-        if move is None or not is_soon or event.state != "RUNNING":
+        if move is None or not is_soon:
             return
 
         starts = self._onward_starts[move, event.application]
-        starts[event.who] = event
+        if event.cause == CauseCode.RECOVERY:
+            starts[event.who] = event
+
+        # A process that has never run on the failed host goes on with the move as its cause.
+        hosts = {each.host for each in starts.values()}
+        arrived = {name for name, each in move.recovered.items() if each.host in hosts}
         moved = {name for name in move.stopped if application_of(name) == event.application}
-        if moved <= starts.keys():
+        if starts and moved <= starts.keys() | arrived:
             self._arrivals[event.application] = event, move
             move.diverted.add(event.application)
             move.recovered |= starts
