@@ -334,7 +334,7 @@ def test_a_drain_whose_first_target_fails_has_its_last_host_and_its_whole_outage
             event(20, "STOPPED", "gamma", "recovery"),
             outage(20, 22),
             event(27, "RUNNING", "delta", "recovery", "gamma"),
-            event(28, "RUNNING", "delta", "operator", "gamma", who="shop:web"),
+            event(28, "RUNNING", "delta", "operator", "beta", who="shop:web"),
         )[0]
         == "an operator drained beta; shop moved to delta; down for up to 18 s"
     )
