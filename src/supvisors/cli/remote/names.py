@@ -228,7 +228,7 @@ address_argument = click.argument(
 )
 addresses_argument = click.argument(
     "addresses",
-    metavar="HOST...",
+    metavar="HOST",
     nargs=-1,
     required=True,
     help="The name of a host, as shown by 'supvisors status'.",
