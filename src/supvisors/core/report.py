@@ -373,7 +373,7 @@ class SelfReport:
         findings += map(Finding, deployment_warnings(deployments))
         findings += map(Finding, pause_warnings(self._orchestrator.desired))
         if not is_member:  # it sees only a part of the hosts
-            up = [each.name for each in self._addresses if each.state is AddressState.RUNNING]
+            up = (each.name for each in self._addresses if each.state is AddressState.RUNNING)
             findings += map(Finding, drain_warnings(intents, up))
 
         # A member estimates the health status from the statuses of its processes, which are few.

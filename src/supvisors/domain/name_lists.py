@@ -24,6 +24,5 @@ def first_names(names: Sequence[str], shown: int) -> str:
 
 
 def names_are(names: Sequence[str]) -> str:
-    """Return "alpha is" or "alpha, beta are", without repeated names."""
-    distinct = list(dict.fromkeys(names))
-    return f"{', '.join(distinct)} {'are' if len(distinct) > 1 else 'is'}"
+    """Return "alpha is" or "alpha, beta are"."""
+    return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"

@@ -38,10 +38,9 @@ def test_drain_calls_the_agent_and_prints_the_result(
         assert capsys.readouterr().out == message
         drain(("beta",), no_wait=not wait, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "drain", "result": True}
-    assert (
-        stub.requests
-        == [("check_configuration", "beta"), ("plan_drain", "beta"), ("drain", "beta", wait)] * 2
-    )
+    calls = [("check_configuration", "beta"), ("plan_drain", "beta"), ("drain", "beta", wait)]
+    staying = [("get_all_process_info",)] if wait else []
+    assert stub.asked == [*calls, *staying, *calls]
 
 
 @pytest.mark.slow

@@ -80,6 +80,7 @@ def drain(
 @conf_option
 def undrain(addresses: tuple[str, ...], as_json: bool = False, conf: str | None = None) -> None:
     """Allow programs to start on a drained host again."""
+    addresses = tuple(dict.fromkeys(addresses))
     with waiting_for("the cluster to store the change"):
         server.connect(conf).undrain(",".join(addresses))
     print_result("undrain", True, f"{names_are(addresses)} no longer drained", as_json)

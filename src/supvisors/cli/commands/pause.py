@@ -13,6 +13,7 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import complete_address, complete_name, json_option
 from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.progress import waiting_for
+from supvisors.domain.name_lists import names_are
 
 applications_argument = click.argument(
     "applications",
@@ -94,6 +95,4 @@ def _joined(applications: Sequence[str]) -> str:
 
 
 def _subject(applications: Sequence[str]) -> str:
-    if not applications:
-        return "all applications are"
-    return f"{', '.join(applications)} {'is' if len(applications) == 1 else 'are'}"
+    return names_are(applications) if applications else "all applications are"

@@ -355,23 +355,33 @@ class Grouping:
 
     def _note_diversion(self, event: Entry) -> None:
         """Extend a move if all its processes leave their new host at once, as if it is broken."""
-        arrival, move = self._arrivals.get(event.application, (event, None))
-        is_soon = event.date_ms <= arrival.date_ms + SETTLING_MS
-        if move is None or not is_soon:
+        if event.application not in self._arrivals:
             return
 
+        # It had settled on its new host, so this is a failure of its own.
+        arrival, move = self._arrivals[event.application]
+        if event.date_ms > arrival.date_ms + SETTLING_MS:
+            return
+
+        # A failure on the new host has sent this process on to another.
         starts = self._onward_starts[move, event.application]
         if event.cause == CauseCode.RECOVERY:
             starts[event.who] = event
+        if not starts:
+            return
 
         # A process that has never run on the failed host goes on with the move as its cause.
         hosts = {each.host for each in starts.values()}
         arrived = {name for name, each in move.recovered.items() if each.host in hosts}
+
+        # One web server has crashed and moved again, while the others stay where the move put them.
         moved = {name for name in move.stopped if application_of(name) == event.application}
-        if starts and moved <= starts.keys() | arrived:
-            self._arrivals[event.application] = event, move
-            move.diverted.add(event.application)
-            move.recovered |= starts
+        if moved - starts.keys() - arrived:
+            return
+
+        self._arrivals[event.application] = event, move
+        move.diverted.add(event.application)
+        move.recovered |= starts
 
     # --- pass 3: entries that follow an incident without naming it -------------------------
 

@@ -116,7 +116,10 @@ class EventRoutes:
                     scanned += 1
                     # The history entries already include the processes of a lost host.
                     if message.event != "lost" and selected.filter.passes(message):
-                        entries.append((t_ms, _item(message, until_ms, open_gaps)))
+                        item = _item(message, until_ms)
+                        entries.append((t_ms, item))
+                        if message.event == "gap":
+                            open_gaps.append(item["data"])
                     if message.id is not None and (len(entries) >= limit or scanned >= SCANNED_MAX):
                         return entries, (message.id, max(t_ms, since_ms - 1))
         return entries, None
@@ -139,12 +142,12 @@ class EventRoutes:
         ]
 
 
-def _item(message: StreamMessage, until_ms: int, gaps: list[dict[str, Any]]) -> dict[str, Any]:
-    """Convert a message. The data of a gap is also added to `gaps`, and lasts until `until_ms`."""
+def _item(message: StreamMessage, until_ms: int) -> dict[str, Any]:
+    """Convert a message. A gap lasts until `until_ms`, unless the caller finds its end."""
     position = {"id": str(message.id)} if message.id is not None else {}
     data: object = msgspec.Raw(message.data)
     if message.event == "gap":
-        gaps.append(data := {"t": until_ms, **msgspec.json.decode(message.data)})
+        data = {"t": until_ms, **msgspec.json.decode(message.data)}
     return {"event": message.event, **position, "data": data}
 
 
