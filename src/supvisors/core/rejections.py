@@ -10,6 +10,10 @@ from supvisors.domain.rules import ConciliationStrategy, ExtraArgs
 NO_CONFLICT: Final = (
     "there is no conflict to resolve: no process runs on more hosts than its rule allows"
 )
+DIFFERENT_RULES_FILES: Final = (
+    "the rules were not changed, because the hosts use different rules files, of which the cluster "
+    "can store only one. Hint: run 'supvisors rules apply FILE' first"
+)
 USER_STRATEGY: Final = (
     "a strategy is needed, and the USER strategy does not resolve conflicts. Hint: choose one of "
 ) + ", ".join(each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER)

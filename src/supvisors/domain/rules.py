@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import NO_INDEX
 from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import ProgramKind, StartMode

@@ -20,6 +20,7 @@ from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
 from supvisors.core.operators.commands.rules_apply import ApplyRules
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
+from supvisors.core.rejections import DIFFERENT_RULES_FILES
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
 from supvisors.domain.model import ProcessStatus
@@ -78,18 +79,14 @@ def _check_sections(
     checked = context.rules_checker.check_sections(
         hosts, _processes(context), elsewhere, is_adoption=is_adoption
     )
-    if checked is None or checked.replaces:
+    if checked is None or checked.replaces or is_adoption:  # the master checks an adoption
         return checked
 
     if len({digest for _, digest in context.view.rules}) > 1:
         if not context.view.is_current:  # the other hosts may be using stored rules
             problem = "this host has not received the rules from a master yet. Hint: try again"
             raise CommandRejectedError("FAILED", problem)
-        raise CommandRejectedError(
-            "INCORRECT_PARAMETERS",
-            "the rules were not changed, because the hosts use different rules files, of which the "
-            "cluster can store only one. Hint: run 'supvisors rules apply FILE' first",
-        )
+        raise CommandRejectedError("INCORRECT_PARAMETERS", DIFFERENT_RULES_FILES)
     return checked
 
 

@@ -200,25 +200,36 @@ class SectionWatch:
         self._attempts: dict[str, tuple[float, str]] = {}
 
     def adopt(self, loaded: GroupSections, stored: StoredSections) -> None:
-        """Submit the new groups one by one, so that an error in one does not affect another."""
+        """Submit the new groups together, because every host evaluates all rules after a change."""
         self._new = new = [name for name in loaded if name not in stored.groups]
         self._attempts = {name: each for name, each in self._attempts.items() if name in new}
+        if self._is_waiting:
+            return
+
         since_s = time.monotonic() - ADOPTION_RETRY_S
         due = [name for name in new if self._attempts.get(name, (since_s,))[0] <= since_s]
-        if not self._is_waiting:
-            self._submit({name: loaded[name] for name in due})
+        invalid = {name for name, (_, error) in self._attempts.items() if error}
+        batches = [[name] for name in due if name in invalid]
+        if others := [name for name in due if name not in invalid]:
+            batches.append(others)
+        self._submit(batches, loaded)
 
-    def _submit(self, groups: dict[str, tuple[Section, ...]]) -> None:
-        self._is_waiting = bool(groups)
-        if not groups:
+    def _submit(self, batches: list[list[str]], loaded: GroupSections) -> None:
+        """Submit the last batch. A rejected one is halved, so that an error affects one group."""
+        self._is_waiting = bool(batches)
+        if not batches:
             return
-        name, sections = groups.popitem()
+        names = batches.pop()
 
         def record(*, result: object = None, fault: str = "", text: str = "") -> None:
-            self._attempts[name] = time.monotonic(), text if fault == "INCORRECT_PARAMETERS" else ""
-            asyncio.get_running_loop().call_soon(self._submit, groups)
+            error = text if fault == "INCORRECT_PARAMETERS" else ""
+            if error and (half := len(names) // 2):
+                batches.extend((names[:half], names[half:]))
+            else:
+                self._attempts |= dict.fromkeys(names, (time.monotonic(), error))
+            asyncio.get_running_loop().call_soon(self._submit, batches, loaded)
 
-        self._store({name: sections}, record)
+        self._store({name: loaded[name] for name in names}, record)
 
     def warnings(
         self, report: WarningsFrame, stored: StoredSections, *, is_director: bool

@@ -10,7 +10,6 @@ and a place in snapshots. A member has no table, so all its records are unstored
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from supvisors.core.protocol.messages import Location
 from supvisors.core.protocol.outputs import AppendRecord, PersistDesiredState
@@ -28,6 +27,7 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process_table import ChangeFeed
+from supvisors.domain.immutable import replace
 from supvisors.domain.patterns import compile_pattern
 from supvisors.domain.rules import ExtraArgs
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter, OrderedDict, defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import chain, filterfalse, islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
@@ -45,13 +45,14 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.move_order import MoveOrder, is_moving
+from supvisors.core.reconciler.move_order import MOVES_MAX, MoveOrder, is_moving
 from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
 from supvisors.core.reconciler.requires import ITERATIONS_MAX, without_planned_stops
 from supvisors.core.reconciler.runs import is_same_run
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of
 from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
@@ -92,6 +93,19 @@ class _Group:
     evaluations: int = 0
 
 
+class _Prediction(NamedTuple):
+    """The result of an application without its planned stops, and whether it changed an entry."""
+
+    application: Application
+    result: Result
+    has_changed: bool
+
+    def is_result_of(self, keys: Sequence[Key]) -> bool:
+        """Return whether an evaluation of these slots would have the same input."""
+        slots = self.application.slots
+        return self.application.may_leave == () and [slot.key for slot in slots] == keys
+
+
 class ControlLoop:
     """Calls `reconcile()` for the programs whose input has changed, and caches the outcomes.
 
@@ -119,6 +133,8 @@ class ControlLoop:
         self._deadlines: list[tuple[float, Key]] = []
         self._busy: dict[_Activity, dict[str, None]] = {}
         self._move_order = MoveOrder()
+        #: The applications that wait until a drain moves fewer than `MOVES_MAX`.
+        self._next_moves: OrderedDict[str, None] = OrderedDict()
 
         #: By host: the slots whose runs are there, and those of them that are pending.
         self._on_host: defaultdict[str, dict[Key, None]] = defaultdict(dict)
@@ -215,9 +231,14 @@ class ControlLoop:
             tuple(self.slot(key, extra) for key in keys),
             self._slots.is_managed(name),
             self._earlier_application(name),
-            self._move_order.awaited(name, self._busy.get((_MOVING, 0, 0), ())),
         )
+        if awaited := self._move_order.awaited(application, self._moving, self.requirements.index):
+            application = replace(application, moving_application=awaited)
         return self._move_order.complete(application, self.requirements.index)
+
+    @property
+    def _moving(self) -> Collection[str]:
+        return self._busy.get((_MOVING, 0, 0), ())
 
     @property
     def has_slots(self) -> bool:
@@ -373,15 +394,22 @@ class ControlLoop:
             self._is_queue_sorted = True
 
         budget = SLOTS_PER_ITERATION
-        while (self._queue or self._plan_moves() or self._release_throttled()) and budget > 0:
+        while self._fill_queue() and budget > 0:
             _, name = heapq.heappop(self._queue)
+            prediction = self._update_own_requirements(name)
             self._groups[name].is_queued = False
             self._groups[name].evaluations += 1
-            budget -= 1 + self._evaluate(name, conciliation)
+            budget -= 1 + self._evaluate(name, conciliation, prediction)
 
         changed = list(self._changed.values())
         self._changed = {}
         return changed
+
+    def _fill_queue(self) -> bool:
+        """Return whether an application can be evaluated, after requeuing one that has waited."""
+        return bool(self._queue) or (
+            self._plan_moves() or self._release_throttled() or self._release_move()
+        )
 
     def _update_requirements(self) -> None:
         """Bring the entries of `requires` up to date before any program starts because of them.
@@ -398,12 +426,24 @@ class ControlLoop:
             if key not in self._groups[application_of(key[1])].dirty:
                 self._update_standing(key, self.get(key))
         for _ in range(ITERATIONS_MAX):
-            names = {name for _, name in self._queue} & requirements.index.applications
-            if not sum(map(self._preview, sorted(names))):
+            names = {name for _, name in self._queue} & requirements.index.shared
+            if not sum(self._predict(name).has_changed for name in sorted(names)):
                 return
 
-    def _preview(self, name: str) -> bool:
-        """Update an application's standings from its next result; return if an entry changed."""
+    def _update_own_requirements(self, name: str) -> _Prediction | None:
+        """Do the same for the entries that only the application itself has, just before its turn.
+
+        Return the prediction that has changed no entry.
+        """
+        index = self.requirements.index
+        if name in index.applications and name not in index.shared:
+            for _ in range(ITERATIONS_MAX):
+                if not (prediction := self._predict(name)).has_changed:
+                    return prediction
+        return None
+
+    def _predict(self, name: str) -> _Prediction:
+        """Update an application's standings from its next result, which has no other effect."""
         group = self._groups[name]
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
@@ -411,8 +451,8 @@ class ControlLoop:
         result = reconcile_with_jobs(cluster, without_planned_stops(application))
 
         # A change of the record can affect every slot, so a sample is not enough.
-        if result.record != application.record:
-            application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
+        if result.record != application.record and (keys := _all_keys(group, dirty, application)):
+            application = self.application(name, keys)
             result = reconcile_with_jobs(cluster, without_planned_stops(application))
 
         has_changed = False
@@ -421,7 +461,7 @@ class ControlLoop:
             if key not in dirty and outcome.status != group.outcomes[key].status:
                 group.dirty[key] = None  # the real evaluation must confirm or correct the standing
             has_changed |= self._update_standing(key, outcome)
-        return has_changed
+        return _Prediction(application, result, has_changed)
 
     def _confirm_standings(self, name: str, keys: Iterable[Key]) -> None:
         """Pass on the new outcomes of an application's slots, if an entry names the application."""
@@ -450,6 +490,12 @@ class ControlLoop:
             for outcome in self.of_application(name):
                 if is_moving(outcome.status):
                     self._mark_dirty(outcome.slot.key)
+        return bool(self._queue)
+
+    def _release_move(self) -> bool:
+        """Requeue the application whose turn in a drain has come; return whether there is one."""
+        if self._next_moves and len(self._moving) < MOVES_MAX:
+            self._enqueue(self._next_moves.popitem(last=False)[0])
         return bool(self._queue)
 
     def _pending_count(self) -> int:
@@ -484,7 +530,9 @@ class ControlLoop:
                 return True
         return False
 
-    def _evaluate(self, name: str, conciliation: ConciliationStrategy | None) -> int:
+    def _evaluate(
+        self, name: str, conciliation: ConciliationStrategy | None, prediction: _Prediction | None
+    ) -> int:
         """Call `reconcile()` for one application, and return the number of slots it was given."""
         group = self._groups[name]
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
@@ -496,16 +544,34 @@ class ControlLoop:
         sampled = self._sample(name, dirty, cluster.pending)
         if conciliation is not None:
             cluster = replace(cluster, conciliation_strategy=conciliation)
-        application = self.application(name, sorted([*dirty, *sampled]))
-        result = reconcile_with_jobs(cluster, application)
-        is_new_round = result.record != application.record  # that concerns every slot
-        if is_new_round or _depends_on_order(group, result.outcomes):
-            application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
-            result = reconcile_with_jobs(cluster, application)
-            if result.record != application.record:
-                self._table.write(result.record)
-        self._note_placement(application, result)
 
+        keys = sorted([*dirty, *sampled])
+        if prediction and conciliation is None and not removed and prediction.is_result_of(keys):
+            application, result, _ = prediction
+        else:
+            application = self.application(name, keys)
+            result = reconcile_with_jobs(cluster, application)
+
+        is_new_round = result.record != application.record  # that concerns every slot
+        needs_all = is_new_round or _depends_on_order(group, result.outcomes)
+        if needs_all and (keys := _all_keys(group, dirty, application)):
+            application = self.application(name, keys)
+            result = reconcile_with_jobs(cluster, application)
+        if result.record != application.record:
+            self._table.write(result.record)
+        self._note_placement(application, result)
+        self._store_result(application, result, sampled)
+        self._confirm_standings(name, chain(removed, (slot.key for slot in application.slots)))
+        if group.sample_sizes or group.dirty:
+            self._enqueue(name)
+        self._update_activities(name, application)
+        return len(application.slots)
+
+    def _store_result(
+        self, application: Application, result: Result, sampled: Mapping[Key, Hashable]
+    ) -> None:
+        """Cache and write the outcomes, and enlarge the samples of the classes that lost one."""
+        group = self._groups[application.record.name]
         moved: Counter[Hashable] = Counter()
         for before, outcome in zip(application.slots, result.outcomes, strict=True):
             key = before.key
@@ -513,12 +579,7 @@ class ControlLoop:
             if self._store(group, key, outcome) and is_sample:
                 moved[sampled[key]] += 2
             self._write(group, before, outcome.slot.assignment)
-        self._confirm_standings(name, chain(removed, (slot.key for slot in application.slots)))
         group.sample_sizes = moved
-        if moved or group.dirty:
-            self._enqueue(name)
-        self._update_activities(name, application)
-        return len(application.slots)
 
     def _note_placement(self, application: Application, result: Result) -> None:
         """Record the crashes that end the cluster, and what an application's home waits for."""
@@ -698,7 +759,10 @@ class ControlLoop:
         if application.earlier_application and not states.isdisjoint(UNSETTLED):
             self._groups[application.earlier_application].held_up[name] = None
         if application.moving_application and State.OUTDATED in states:
-            self._groups[application.moving_application].held_up[name] = None
+            if len(self._moving) >= MOVES_MAX:
+                self._next_moves[name] = None
+            else:
+                self._groups[application.moving_application].held_up[name] = None
         self._not_held_up.pop(name, None)
         due = (each for each in statuses if each.state in _DUE or each.reason is Reason.REQUIREMENT)
         if any(each.cause.kind in AUTOMATIC_STARTS for each in due):
@@ -744,6 +808,12 @@ _BY_ROOM: Final = (
     Reason.HOST_SHUT_DOWN,
     Reason.APPLICATION_RESTARTS,
 )
+
+
+def _all_keys(group: _Group, dirty: Mapping[Key, None], application: Application) -> list[Key]:
+    """Return the keys of all slots of an application, or none if its input has them already."""
+    keys = dirty.keys() | group.outcomes.keys()
+    return sorted(keys) if len(keys) > len(application.slots) else []
 
 
 def _limit_of(throttled: SlotOutcome) -> tuple[int, str]:

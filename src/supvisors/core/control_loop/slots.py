@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
-from dataclasses import replace
 from itertools import chain
 
 from supvisors.core.cluster.coordinator import Coordinator
@@ -29,6 +28,7 @@ from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of, process_index
 from supvisors.domain.notice import Notice
 from supvisors.domain.permits import Fencing

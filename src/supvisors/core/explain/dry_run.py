@@ -439,8 +439,12 @@ class _Simulation:
         queued = sorted(self._queued, key=drain_place)
         yield from sorted(due - self._queued, key=place)
         for name in queued:
-            if name in due or not self._move_order.awaited(name, self._moving):
+            if name in due or not self._awaited_move(name):
                 yield name
+
+    def _awaited_move(self, name: str) -> str:
+        index = self._requirements.index
+        return self._move_order.awaited(self._applications[name], self._moving, index)
 
     def _plan_moves(self) -> list[str]:
         """Give the applications their places in a drain; return those whose input has changed."""
@@ -501,7 +505,7 @@ class _Simulation:
             ahead = (each for each in self._in_sequence if self._order[each] < self._order[name])
             earlier = min(ahead, default=earlier)
 
-        moving = self._move_order.awaited(name, self._moving)
+        moving = self._awaited_move(name)
         return replace(application, earlier_application=earlier, moving_application=moving)
 
     def _record_progress(self, name: str, outcomes: tuple[SlotOutcome, ...]) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, MutableMapping, Sequence
-from dataclasses import replace
 
 from supvisors.core.reconciler.model import Application, Cluster, Result, Slot
 from supvisors.core.reconciler.requires import (
@@ -14,6 +13,7 @@ from supvisors.core.reconciler.requires import (
     slot_standing,
     without_planned_stops,
 )
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of
 from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import ACTIVE_PHASES, Phase

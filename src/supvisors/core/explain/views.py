@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -50,6 +49,7 @@ from supvisors.core.view import (
     ProcessExplanation,
     SlotStatus,
 )
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import AddressState, CauseCode, ProcessState, application_of
 from supvisors.domain.notice import Notice
 from supvisors.domain.rules import ALL_ADDRESSES

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -24,6 +23,7 @@ from supvisors.core.reconciler.requires import Requirements, entries_of
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import AGENT_GROUP
 from supvisors.domain.process_info import Timing
 from supvisors.domain.rules import CheckKind, Distribution, ProcessRule, RunningFailureStrategy

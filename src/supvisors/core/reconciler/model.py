@@ -514,7 +514,7 @@ class Application:
         is_managed: the rules name it. Otherwise it has slots only for requested starts.
         earlier_application: one whose automatic start or `start --all` must finish first; or,
             while the cluster ends or `stop --all` applies, one that must stop first. Otherwise ''.
-        moving_application: another one that a drain is moving right now, otherwise ''.
+        moving_application: another one that a drain must finish moving first, otherwise ''.
         running_jobs: its scheduled jobs that have a live run. They are not among its `slots`.
         may_leave: the programs that a drain or a `move` may stop now, or None for all of them. The
             others wait for their clients; see `move_order.py`.

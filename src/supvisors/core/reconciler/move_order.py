@@ -17,8 +17,8 @@ Terms:
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final, TypeVar
 
@@ -27,6 +27,7 @@ from supvisors.core.reconciler.model import (
     UNSETTLED,
     Application,
     Reason,
+    Slot,
     SlotOutcome,
     State,
     Status,
@@ -38,9 +39,12 @@ from supvisors.core.reconciler.moves import (
     stopped_first,
 )
 from supvisors.core.reconciler.requires import Requirements, entries_of
-from supvisors.domain.immutable import immutable
+from supvisors.domain.immutable import immutable, replace
 from supvisors.domain.rules import ApplicationRule
 from supvisors.domain.runs import SLOW_STOP_S
+
+#: A drain moves this many applications together. More would only wait for their starts while down.
+MOVES_MAX: Final = 25
 
 #: The reasons of an outdated program that only waits for its turn.
 _CAN_STOP: Final = (Reason.NONE, Reason.APPLICATION_MOVES)
@@ -85,6 +89,34 @@ class _Unit:
     is_urgent: bool
 
 
+@immutable
+class _Demand:
+    """What decides whether two applications that no chain connects can move together."""
+
+    name: str
+    required: frozenset[str]
+    start_sequence: int
+    has_loading: bool
+
+    def excludes(self, other: _Demand) -> bool:
+        return (
+            self.name in other.required
+            or other.name in self.required
+            # The later one may need the earlier one in order to start, without saying so.
+            or self.start_sequence != other.start_sequence
+            # Both could stop for room that is enough for only one of them.
+            or (self.has_loading and other.has_loading)
+        )
+
+
+def _demand_of(
+    name: str, rule: ApplicationRule, slots: Iterable[Slot], requirements: Requirements
+) -> _Demand:
+    required = frozenset(requirements.required_applications(name))
+    has_loading = any(slot.rule.expected_loading for slot in slots)
+    return _Demand(name, required, rule.start_sequence, has_loading)
+
+
 @dataclass(slots=True)
 class _Turn:
     """The part of the plan for one application. `Application` describes the first two attributes.
@@ -109,12 +141,13 @@ def is_moving(status: Status) -> bool:
 class MoveOrder:
     """Decides which programs may leave their hosts now, and which of them wait before they start.
 
-    Only the applications that are moving and take part in a `requires` cost anything.
+    Only the applications that are moving cost anything.
     """
 
     def __init__(self) -> None:
         self._units: dict[str, list[_Unit]] = {}
         self._turns: dict[str, _Turn] = {}
+        self._demands: dict[str, _Demand] = {}
         self._is_outdated = False
 
     def __contains__(self, name: str) -> bool:
@@ -125,10 +158,11 @@ class MoveOrder:
         self,
         name: str,
         rule: ApplicationRule,
-        outcomes: Iterable[SlotOutcome],
+        outcomes: Collection[SlotOutcome],
         requirements: Requirements,
     ) -> None:
         """Store the progress of an application, given the outcomes of all its slots."""
+        self._demands[name] = _demand_of(name, rule, (each.slot for each in outcomes), requirements)
         units = []
         if requirements.involves(name):
             units = _units_of(name, rule, list(outcomes), requirements)
@@ -165,12 +199,21 @@ class MoveOrder:
             leaving_entries=tuple(sorted(turn.leaving_entries)),
         )
 
-    def awaited(self, name: str, moving: Iterable[str]) -> str:
+    def awaited(
+        self, application: Application, moving: Collection[str], requirements: Requirements
+    ) -> str:
         """Return the `moving_application` of an application, given those that a drain is moving."""
+        name = application.record.name
         turn = self._turns.get(name)
-        if turn is not None and turn.has_begun:
+        if not moving or (turn is not None and turn.has_begun):
             return ""
-        return next((each for each in moving if self._group(each) != self._group(name)), "")
+
+        group = self._group(name)
+        others = [each for each in moving if self._group(each) != group]
+        if len(others) == len(moving) >= MOVES_MAX:
+            return others[0]
+        demand = _demand_of(name, application.rule, application.slots, requirements)
+        return next((each for each in others if demand.excludes(self._demands[each])), "")
 
     def _group(self, name: str) -> str:
         return self._turns[name].group if name in self._turns else name

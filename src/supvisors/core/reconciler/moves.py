@@ -836,7 +836,7 @@ class Moves:
         if not live or application.rule.is_spread:
             return None
 
-        # A drain moves one application at a time, and lets a start or stop finish first.
+        # A drain lets a related application, a start or a stop finish first.
         if application.moving_application or any(status.state in IN_PROGRESS for status in live):
             return Stay(StayReason.NOT_ITS_TURN)
         if self._awaits_turn():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Final
 
@@ -22,6 +22,7 @@ from supvisors.core.reconciler.model import (
     State,
     Unmet,
 )
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH, application_of
 from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import HealthState, Run
@@ -165,6 +166,7 @@ class Requirements:
 
     Attributes:
         applications: those that an entry names, as a whole or through one of their programs.
+        shared: those of them that an entry of another application names.
         dependents: by entry, the programs that have it.
     """
 
@@ -176,6 +178,7 @@ class Requirements:
         self._program_rule = program_rule
         self._application_rule = application_rule
         self.applications: set[str] = set()
+        self.shared: set[str] = set()
         self.dependents: dict[str, list[str]] = {}
         #: By application and namespec, the entries of each dependent.
         self._entries: dict[str, dict[str, list[str]]] = {}
@@ -199,6 +202,7 @@ class Requirements:
         for entry in entries:
             self.dependents.setdefault(entry, []).append(namespec)
             self.applications.add(application_of(entry))
+        self.shared |= set(map(application_of, entries)) - {application}
 
         # Both are caches of what the entries imply.
         self._awaited.clear()
@@ -303,7 +307,7 @@ class Requirements:
         For an application, it is the same number for applications.
         """
         if name not in self._depths:
-            step = self._required_programs if ":" in name else self._required_applications
+            step = self._required_programs if ":" in name else self.required_applications
             self._depths[name] = len(_reachable(name, step) - {name})
         return self._depths[name]
 
@@ -316,7 +320,8 @@ class Requirements:
         entries = entries_of(namespec, self._program_rule(namespec))
         return (entry for entry in entries if entry.startswith(prefix))
 
-    def _required_applications(self, application: str) -> Iterator[str]:
+    def required_applications(self, application: str) -> Iterator[str]:
+        """Yield the application of each entry that the programs of an application have."""
         for entries in self._entries.get(application, {}).values():
             yield from map(application_of, entries)
 

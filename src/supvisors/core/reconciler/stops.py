@@ -73,7 +73,6 @@ def _has_turn(draft: Draft, slot: Slot, cause: Cause, busy: Sequence[Slot]) -> b
     application = draft.application
     is_evacuation = cause.kind in EVACUATIONS
 
-    # A drain moves one application at a time, together with its clients.
     if is_evacuation and application.moving_application:
         return False
     if is_planned(cause) and not application.lets_leave(slot):

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from supvisors.domain.immutable import replace
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     PROGRAMS_MAX,

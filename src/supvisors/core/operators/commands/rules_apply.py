@@ -12,7 +12,11 @@ from supvisors.core.plausibility import is_plausible_table_record
 from supvisors.core.protocol.limits import Count
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
-from supvisors.core.rejections import MasterNotReadyError
+from supvisors.core.rejections import (
+    DIFFERENT_RULES_FILES,
+    MasterNotReadyError,
+    RequestRejectedError,
+)
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
 
@@ -40,6 +44,13 @@ class ApplyRules(Command, frozen=True, tag="apply_rules"):
 
     def execute(self, core: Components) -> Written:
         core.check_writable()
+        # Only the master knows that no rules are stored. Another director may hear a follower's
+        # digest of the first stored rules before it receives them.
+        if self.replaces == 0 and self.rules.sections and not core.table.get(NO_STORED_RULES.key):
+            running = (each for each in core.addresses if each.state is AddressState.RUNNING)
+            digests = {each.heartbeat.digests.rules for each in running if each.heartbeat}
+            if digests - {core.rules.digest}:
+                raise RequestRejectedError("INCORRECT_PARAMETERS", DIFFERENT_RULES_FILES)
         return store_rules(core, self.rules, self.replaces)
 
     def wait(self, core: Components) -> Wait:
