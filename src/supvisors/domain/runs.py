@@ -13,7 +13,7 @@ import re
 from enum import IntEnum, StrEnum
 from typing import Final, NamedTuple
 
-from supvisors.domain.immutable import immutable
+from supvisors.domain.immutable import immutable, replace
 
 _URL: Final = re.compile(r"(?i)(https?://)(?:[^/?#\s]*@)?([^/?#\s]*)(\S\S+)?")
 
@@ -611,3 +611,22 @@ class Instructions:
     silent_ms: int = 0
     group_rules: tuple[GroupRule, ...] = ()
     has_stored_rules: bool = False
+
+    def changes_since(self, before: Instructions) -> Instructions | None:
+        """Return the argument of `with_changes` that turns `before` into these, if there is one.
+
+        A start of 500 programs changes the instructions hundreds of times, each for a few programs.
+        """
+        known = {each.namespec: each for each in before.programs}
+        # The agent keeps the same object for as long as an instruction does not change.
+        changed = tuple(
+            each for each in self.programs if known.pop(each.namespec, None) is not each
+        )
+        if known or self.group_rules != before.group_rules:
+            return None
+        return replace(self, programs=changed, group_rules=())
+
+    def with_changes(self, changes: Instructions) -> Instructions:
+        """Return `changes`, completed with the group rules and the other programs of these."""
+        programs = {each.namespec: each for each in (*self.programs, *changes.programs)}
+        return replace(changes, programs=tuple(programs.values()), group_rules=self.group_rules)

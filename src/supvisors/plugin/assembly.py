@@ -348,6 +348,7 @@ class Assembly:
             "pid_table_path": self._pid_table.path,
             "permit_socket": self.runs.suspension.permit_guard.address,
             "is_guard_started": self.runs.suspension.permit_guard.is_started,
+            "takes_changes": True,
             "instance": own_instance(supervisor_options).to_json(),
             "conf": os.path.abspath(conf) if isinstance(conf, str) else "",
             "plugin": __version__,
@@ -380,6 +381,9 @@ class Assembly:
             case "instructions":
                 self.runs.instruct(instructions_from_json(line["instructions"]))
                 self._fitness.follow_rules()
+            case "changes":
+                changes = instructions_from_json(line["instructions"])
+                self.runs.instruct(self.runs.tracker.conditions.instructions.with_changes(changes))
 
     def _has_stopped_group(self) -> bool:
         """Return whether a shutdown or reload can advance to the next group without waiting.

@@ -30,6 +30,7 @@ class HealthChecks:
 
     def __init__(self, core: Core, supervisord: Supervisord, host: str, log: Log) -> None:
         self._core = core
+        self._rules = core.rules
         name = f"[{host}]" if ":" in host else host
         self._host = Host(name, supervisord, core.has_unmet_requires, log)
         self._monitors: dict[str, Monitor] = {}
@@ -37,7 +38,9 @@ class HealthChecks:
 
     def follow_rules(self) -> None:
         """Follow a change of the cluster's rules, after it was sent to the plugin."""
-        self._update(list(self._monitors))
+        if self._rules is not self._core.rules:
+            self._rules = self._core.rules
+            self._update(list(self._monitors))
 
     def observe(self, input_: Input) -> None:
         """Follow the reports in an input that the core has just handled."""

@@ -95,6 +95,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
         classic: the facts on which the options of classic Supvisors depend.
         permit_socket: the abstract name of the permit guard's socket, or '' if there is no guard.
         is_guard_started: an earlier agent has connected to that socket, which starts the guard.
+        takes_changes: the plugin accepts the instructions of only the programs that have changed.
     """
 
     v: int
@@ -114,6 +115,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     classic: ClassicContext = NO_CONTEXT
     permit_socket: str = ""
     is_guard_started: bool = False
+    takes_changes: bool = False
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):

@@ -148,6 +148,7 @@ class TapLink:
         #: The latest instructions that were passed to `instruct`.
         self.instructions: Instructions | None = None
         self._sent_instructions: Instructions | None = None
+        self._takes_changes = False
         self._instructions_timer: asyncio.Handle | None = None
         self._reconnecting: asyncio.Task[None] | None = None
         self._supervisord_pid = os.getppid()
@@ -172,6 +173,7 @@ class TapLink:
             self._sent_instructions = None
             self._send_instructions()
             hello = await self._hello
+            self._takes_changes = hello.takes_changes
             if any(transport.is_closing() for transport in self._transports):
                 raise _closed_by_supervisord()
         except OSError as error:
@@ -274,9 +276,14 @@ class TapLink:
 
     def _send_instructions(self) -> None:
         is_open = self._commands is not None and not self._commands.is_closing()
-        if is_open and not self.is_stalled and self.instructions is not self._sent_instructions:
-            self._sent_instructions = self.instructions
-            _send(self._commands, {"type": "instructions", "instructions": self.instructions})
+        latest, sent = self.instructions, self._sent_instructions
+        if not is_open or self.is_stalled or latest is None or latest is sent:
+            return
+        self._sent_instructions = latest
+        if self._takes_changes and sent is not None and (changes := latest.changes_since(sent)):
+            _send(self._commands, {"type": "changes", "instructions": changes})
+        else:
+            _send(self._commands, {"type": "instructions", "instructions": latest})
 
     def respond(
         self, call_id: int, *, result: object = None, fault: str = "", text: str = ""

@@ -205,7 +205,7 @@ def _open_cursor_file(path: str, headers: tuple[str, ...]) -> CursorFile:
 
 def _line_printer() -> Emit:
     console = EventConsole()
-    return lambda notification: console.print(
+    return lambda notification: console.print_line(
         line(notification.body, clock_text(), notification.facts)
     )
 
@@ -215,7 +215,7 @@ def _past_line_printer() -> Emit:
     console = EventConsole()
 
     def emit(notification: Status | Event) -> None:
-        console.print(line(notification.body, date_text(notification.t), notification.facts))
+        console.print_line(line(notification.body, date_text(notification.t), notification.facts))
 
     return emit
 
@@ -225,12 +225,12 @@ def _show_past_with_history(query: EventQuery, conf: str | None, about: Sequence
     assert query.since is not None
     console = EventConsole()
     history_printer = InterleavedHistory(
-        conf, query.since, lambda text: console.print(Text(text)), about
+        conf, query.since, lambda text: console.print_line(Text(text)), about
     )
 
     def emit(notification: Status | Event) -> None:
         history_printer.before(notification.t)
-        console.print(line(notification.body, date_text(notification.t), notification.facts))
+        console.print_line(line(notification.body, date_text(notification.t), notification.facts))
 
     status = show_events(query, emit, shows_losses=False)  # the history lists them
     with suppress_broken_pipe():

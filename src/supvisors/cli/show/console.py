@@ -7,6 +7,7 @@ from typing import Final
 
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
+from rich.text import Text
 
 from supvisors.text.plain_text import printable_lines
 
@@ -38,6 +39,13 @@ class EventConsole(Console):
     ) -> Iterator[Segment]:
         for text, style, control in super().render(renderable, options):
             yield Segment(text if control else printable_lines(text), style, control)
+
+    def print_line(self, text: Text) -> None:
+        """Print one line of a stream. Rich's layout would take most of the time of a replay."""
+        if self.is_terminal:
+            self.print(text)
+        else:
+            print(printable_lines(text.plain), file=self.file, flush=True)
 
     def on_broken_pipe(self) -> None:
         """Let the command handle a closed pipe. By default, Rich would exit with status 1."""

@@ -44,6 +44,7 @@ from supvisors.plugin.logs.timestamps import stamp_lines
 from supvisors.plugin.rpc.callers import is_local
 from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
 from supvisors.supervision.process_tree import has_other_end
+from supvisors.supervision.runs.programs import Program
 from supvisors.text.timestamps import LineStamper
 
 if TYPE_CHECKING:
@@ -99,11 +100,13 @@ class ProcessHooks:
         suspended_since_s: since when the permit guard has suspended the process, or None.
         suspended_s: for how long the current process was suspended before.
         command: the master's command that has begun the current run, or None.
+        standby: the program's record, once its `autostart` has been rejected.
     """
 
     suspended_since_s: float | None = None
     suspended_s = 0.0
     command: RunCommand | None = None
+    standby: Program | None = None
     notify: NotifySocket | None = None
     ready_line: ReadyLine | None = None
 
@@ -323,8 +326,16 @@ class ProcessHooks:
             return stop()
 
         def automatic_transition() -> None:
+            # This runs for every process in each iteration of the loop, and most have no next step.
+            state = process.state
+            is_running = state == ProcessStates.RUNNING
+            if is_running and process.laststart + process.config.startsecs <= time.time():
+                return
+            if state == ProcessStates.STOPPED and self.standby and self.standby.is_autostart_over:
+                return
+
             # A process that is suspended does not prove anything by outlasting `startsecs`.
-            if self.suspended_since_s is not None and process.state == ProcessStates.STARTING:
+            if self.suspended_since_s is not None and state == ProcessStates.STARTING:
                 return
 
             # Supervisor would send SIGKILL to a PID that it has already reaped.

@@ -537,6 +537,8 @@ class RunControl:
 
         if rejection is None:
             self._examine_port(hooks)
+        elif rejection is Rejection.STALE:
+            hooks.standby = self.tracker.programs.get(hooks.namespec)
         elif rejection in (Rejection.STOPPED, Rejection.DISABLED):
             done = "stopped" if rejection is Rejection.STOPPED else "disabled"
             self._guard.log(

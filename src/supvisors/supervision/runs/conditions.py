@@ -73,8 +73,12 @@ class StartConditions:
 
     def set_instructions(self, instructions: Instructions, now_s: float) -> None:
         self.instructions = instructions
-        self._by_name = {each.namespec: each for each in instructions.programs}
-        self._with_checks.clear()
+        before, self._by_name = self._by_name, {e.namespec: e for e in instructions.programs}
+        self._with_checks = {
+            name: cached
+            for name, cached in self._with_checks.items()
+            if name in before and before[name] is self._by_name.get(name)
+        }
         self._unchecked_patterns = list(map(compile_pattern, instructions.unchecked_patterns))
         self.set_group_rules(instructions.group_rules)
         if not instructions.silent_ms:

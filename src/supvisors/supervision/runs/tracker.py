@@ -123,7 +123,8 @@ class RunTracker:
         is_reload = self._rules_digest not in ("", instructions.rules_digest)
         self._rules_digest = instructions.rules_digest
         for program, before in previous:
-            self.health.apply_instruction(program, before, is_reload=is_reload)
+            if self.instruction(program.namespec) is not before:
+                self.health.apply_instruction(program, before, is_reload=is_reload)
 
     def load_checks(self, group: str, checks: Mapping[str, LoadedChecks]) -> None:
         """Store the checks in a group's loaded sections, by process name. This stops nothing."""
