@@ -61,6 +61,7 @@ fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/python tools/api_reference.py
 	$(BIN)/python tools/command_reference.py
 	$(BIN)/python tools/option_reference.py
+	$(BIN)/python tools/python_reference.py
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 

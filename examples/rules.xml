@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
   Rules for a cluster of three hosts (alpha, beta and gamma) with four applications and twenty
-  programs. docs/rules.md explains every element.
+  programs. docs/classic-supvisors.md explains every element.
 
   If a host is lost or shut down, its programs start on another host, except for those marked
   "No failover" below. These show the other possible settings.

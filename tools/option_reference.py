@@ -1,6 +1,6 @@
 """Writes docs/options.md from the option tables in `supvisors.config`: `make fmt`.
 
-The options that exist only for classic Supvisors go to the end of docs/classic-options.md instead.
+The options that exist only for classic Supvisors go to the end of docs/classic-supvisors.md.
 """
 
 from __future__ import annotations
@@ -25,10 +25,11 @@ HEAD = """\
 This page lists the Supvisors options in `supervisord.conf`. For examples, and for how to apply a
 change, see [the configuration guide](configuration.md).
 The [glossary](glossary.md) defines the terms.
-The options that exist only for classic Supvisors have [a separate page](classic-options.md).
+The options that exist only for classic Supvisors are in
+[the migration guide](classic-supvisors.md#classic-options).
 """
 
-CLASSIC_TARGET = TARGET.with_name("classic-options.md")
+CLASSIC_TARGET = TARGET.with_name("classic-supvisors.md")
 CLASSIC_NAMES = ("rules_file", "rules_files")
 #: The text before this line is written by hand.
 CLASSIC_MARKER = (
@@ -65,14 +66,14 @@ PARTS = (
     ("Agent options", "These belong in the `[supvisors]` section. All are optional.", OPTIONS),
     (
         "HTTP server options",
-        "These also belong in `[supvisors]`, and configure the [HTTP server](http-server.md).",
+        "These also belong in `[supvisors]`, and configure the [HTTP server](web-ui.md).",
         HTTP_OPTIONS,
     ),
     (
         "Hook options",
         (
-            "Each `[supvisors_hook:NAME]` section defines one [hook](hooks.md). It needs either "
-            "`url` or `command`."
+            "Each `[supvisors_hook:NAME]` section defines one "
+            "[hook](monitoring.md#send-notifications). It needs either `url` or `command`."
         ),
         HOOK_OPTIONS,
     ),

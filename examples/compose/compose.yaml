@@ -1,4 +1,4 @@
-# Three containers that form a Supvisors cluster. docs/containers.md explains this file.
+# Three containers that form a Supvisors cluster. docs/install.md explains this file.
 name: supvisors-example
 
 x-build: &build

@@ -1,4 +1,4 @@
-# Alerts for a cluster in NATS mode, in addition to alerts.yml. docs/nats.md explains each of them.
+# Alerts for a cluster in NATS mode, in addition to alerts.yml. docs/large-clusters.md explains them.
 groups:
   - name: supvisors-nats
     rules:

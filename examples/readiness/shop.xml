@@ -2,7 +2,7 @@
 <!--
   Rules for three hosts (alpha, beta and gamma): a Redis server, and a web server that starts only
   while Redis is ready, wherever Redis runs. shop.conf defines the programs and the check command.
-  docs/rules.md explains the elements.
+  docs/classic-supvisors.md explains the elements.
 -->
 <root>
 

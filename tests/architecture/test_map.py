@@ -16,11 +16,18 @@ from tests.architecture.rules import (
     unknown_words,
     unnamed,
 )
+from tests.support.docs.pages import DJANGO_GUIDE
 from tests.support.tree import PACKAGE, ROOT, packages, sources
 
 MAP = ROOT / "ARCHITECTURE.md"
 INTERNALS = ROOT / "docs" / "internals"
-PAGES = [MAP, ROOT / "CONTRIBUTING.md", ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = [
+    MAP,
+    ROOT / "CONTRIBUTING.md",
+    ROOT / "README.md",
+    DJANGO_GUIDE,
+    *sorted((ROOT / "docs").rglob("*.md")),
+]
 #: Paths on a page are meant from one of these.
 BASES = [ROOT, PACKAGE, PACKAGE / "core", PACKAGE / "plugin"]
 

@@ -9,7 +9,7 @@ from typing import Final
 import pytest
 
 FILE: Final = Path(__file__).with_suffix(".toml")
-KNOWN_ISSUES: Final = "docs/known-issues.md"
+KNOWN_ISSUES: Final = "docs/guarantees.md"
 
 
 class WrongOutcomeError(Exception):

@@ -4,7 +4,7 @@
 client that the event interface specification defines, and `supvisors.client.commands` sends
 commands to the cluster. A malformed message never stops a client.
 
-See docs/python-client.md for examples.
+See docs/client-libraries.md for examples.
 """
 
 from importlib import import_module

@@ -1,7 +1,7 @@
 """Translates the options of classic Supvisors (0.1 to 0.19) into those of `[supvisors]`.
 
 Every classic option is translated, listed as ignored, or rejected with a fix. See
-docs/migrating.md.
+docs/classic-supvisors.md.
 """
 
 from __future__ import annotations
@@ -311,7 +311,10 @@ class Translation:
                 "the event port listens on 127.0.0.1 and uses the payloads of classic Supvisors "
                 "0.1, and WebSocket is served at http_port"
             )
-            hint = "Adapt your event clients as docs/migrating.md describes, and remove this option"
+            hint = (
+                "Adapt your event clients as docs/classic-supvisors.md describes, "
+                "and remove this option"
+            )
             self.warnings.append(self._problem("event_link", problem, hint))
         else:
             self._error("event_link", "not one of NONE, ZMQ and WS", "Remove this option")

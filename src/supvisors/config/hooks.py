@@ -190,7 +190,7 @@ HOOK_OPTIONS: Final = (
         _ON,
         ("event",),
         "Kinds of notification to send.",
-        details="See [Choose the notifications](hooks.md#choose-the-notifications).",
+        details="See [Choose the notifications](monitoring.md#choose-the-notifications).",
     ),
     Option("state", _STATES, (), "Notify only about these states.", default_text="all states"),
     Option(
@@ -232,7 +232,8 @@ HOOK_OPTIONS: Final = (
         (),
         "Additional request headers.",
         details=(
-            "Write one `Name: value` on each line; see [Request headers](hooks.md#request-headers)."
+            "Write one `Name: value` on each line; see "
+            "[Request headers](monitoring.md#request-headers)."
         ),
     ),
     Option(
@@ -251,7 +252,7 @@ HOOK_OPTIONS: Final = (
         "",
         "Body of the message.",
         default_text="all variables as JSON",
-        details="See [Templates](hooks.md#templates). Write `%%` for a literal `%`.",
+        details="See [Templates](monitoring.md#templates). Write `%%` for a literal `%`.",
     ),
     Option(
         "content_type",
@@ -297,10 +298,10 @@ HOOK_OPTIONS: Final = (
         integer_kind(0, 10_000, 5),
         None,
         "How often to retry a failed delivery.",
-        default_text="[until it is delivered](hook-reference.md#delivery-guarantees)",
+        default_text="[until it is delivered](monitoring.md#delivery-guarantees)",
         details=(
             "The delays are 1, 2, 4 … seconds, up to 60, unless [the receiver asks for "
-            "more](hook-reference.md#delivery-guarantees)."
+            "more](monitoring.md#delivery-guarantees)."
         ),
     ),
     Option(

@@ -105,7 +105,7 @@ HTTP_OPTIONS: Final = (
         port_kind(65080),
         None,
         "Port of the HTTP server, which runs only if this option is set.",
-        details="See [Enable the server](http-server.md#enable-the-server).",
+        details="See [Enable the server](web-ui.md#enable-the-server).",
     ),
     Option(
         "http_host",
@@ -143,7 +143,7 @@ HTTP_OPTIONS: Final = (
         details=(
             "The host's own name is always accepted. "
             "A request with another `Host` header gets status 421, except for [health "
-            "checks](prometheus.md#health-checks)."
+            "checks](monitoring.md#routes-for-load-balancers)."
         ),
     ),
     Option(
@@ -152,7 +152,7 @@ HTTP_OPTIONS: Final = (
         "",
         "URL prefix under which a reverse proxy serves the HTTP server, such as `/supvisors`.",
         details=(
-            "The prefix is used in [sign-in links](http-server.md#serve-under-a-sub-path), and "
+            "The prefix is used in [sign-in links](web-ui.md#serve-under-a-sub-path), and "
             "requires `http_proxy` and `http_names`."
         ),
     ),
@@ -172,7 +172,7 @@ HTTP_OPTIONS: Final = (
         OptionKind(str, "the name of a user on this host", "nobody"),
         None,
         "User to which the HTTP server changes if it is started as root.",
-        details="See [The server's user](http-server.md#the-servers-user).",
+        details="See [The server's user](web-ui.md#the-servers-user).",
     ),
 )
 

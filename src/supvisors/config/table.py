@@ -284,8 +284,8 @@ OPTIONS: Final = (
         65002,
         "TCP port on which events are published.",
         details=(
-            "The [event port](event-port.md) listens on 127.0.0.1, and also on `event_host` if "
-            "that is set."
+            "The [event port](event-interface.md) listens on 127.0.0.1, and also on `event_host` "
+            "if that is set."
         ),
     ),
     Option(
@@ -294,8 +294,8 @@ OPTIONS: Final = (
         None,
         "IP address for event clients on other hosts.",
         details=(
-            "Clients that [connect to this address](event-port.md#clients-on-other-hosts) must "
-            "authenticate with a key. 127.0.0.1 and wildcard addresses are not allowed."
+            "Clients that [connect to this address](event-interface.md#clients-on-other-hosts) "
+            "must authenticate with a key. 127.0.0.1 and wildcard addresses are not allowed."
         ),
     ),
     Option(
@@ -304,9 +304,9 @@ OPTIONS: Final = (
         None,
         "XML file with the rules for applications.",
         details=(
-            "The [rules](rules.md) define which applications Supvisors manages, where they run "
-            "and what happens when they fail. Use the same file on every host, or install "
-            "the rules with `supvisors rules apply`, which overrides this file."
+            "The [rules](classic-supvisors.md#xml-rules) define which applications Supvisors "
+            "manages, where they run and what happens when they fail. Use the same file on every "
+            "host, or install the rules with `supvisors rules apply`, which overrides this file."
         ),
     ),
     Option(
@@ -316,8 +316,9 @@ OPTIONS: Final = (
         "Globs for several XML files that form one set of rules.",
         default_text="none",
         details=(
-            "Use it instead of `rules_file` to [split the rules](rules.md#using-several-files). "
-            "Each glob must match at least one file."
+            "Use it instead of `rules_file` to [split the "
+            "rules](classic-supvisors.md#using-several-files). Each glob must match at least "
+            "one file."
         ),
     ),
     Option(
@@ -403,7 +404,7 @@ OPTIONS: Final = (
         default_text="[next to the configuration file](configuration.md#the-default-of-state_dir)",
         details=(
             "The directory holds the authentication keys, the [event "
-            "journal](event-port.md#the-journal) and the cluster's list of hosts, and records "
+            "journal](event-interface.md#the-journal) and the cluster's list of hosts, and records "
             "which hosts are fenced or absent and which programs an operator has stopped. With "
             "`none` there is no journal, and these records are lost when all agents restart."
         ),
@@ -461,7 +462,7 @@ OPTIONS: Final = (
         default_text="all hosts",
         details=(
             "See [Restrict control to some "
-            "hosts](many-hosts.md#restrict-control-to-some-hosts). If `cluster` is `star` or "
+            "hosts](hosts-and-keys.md#restrict-control-to-some-hosts). If `cluster` is `star` or "
             "lists NATS servers, this option is required and must list 1, 3, 5 or 7 hosts."
         ),
     ),

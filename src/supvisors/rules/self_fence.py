@@ -1,4 +1,4 @@
-"""The values of `self_fence` for a cluster's options; see docs/self-fencing.md."""
+"""The values of `self_fence` for a cluster's options; see docs/address-and-fencing.md."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ from tests.support.wire.vectors import VALID
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]
 
-PAGES = [ROOT / "docs" / name for name in ("event-interface.md", "java-client.md", "event-port.md")]
+PAGES = [ROOT / "docs" / name for name in ("event-interface.md", "client-libraries.md")]
 
 
 def class_path_of_oldest() -> str:

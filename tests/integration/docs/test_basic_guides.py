@@ -9,14 +9,8 @@ import pytest
 from tests.support.debian.pages import sections
 from tests.support.tree import ROOT
 
-INDEX = sections((ROOT / "docs/index.md").read_text())
-BASIC_SECTIONS = ("Documentation", "Set up", "Run applications", "Operate", "Concepts")
-LINKED_PAGES = {
-    f"docs/{name}"
-    for title in BASIC_SECTIONS
-    for name in re.findall(r"\]\(([\w-]+\.md)\)", INDEX[title])
-}
-BASIC_GUIDES = sorted({"README.md", *LINKED_PAGES} - {"docs/migrating.md"})
+GUIDES_TABLE = sections((ROOT / "README.md").read_text())["Guides"]
+BASIC_GUIDES = sorted({"README.md", *re.findall(r"\]\(([\w/-]+\.md)\)", GUIDES_TABLE)})
 OPTION_REFERENCES = ("docs/options.md", "docs/program-options.md")
 
 LARGE_CLUSTER_TERM = r"(?i)\b(directors?|members?|consoles?|stars?|nats)\b"
@@ -36,8 +30,8 @@ def lines_with(pattern: str, page: str) -> list[str]:
     return [line for line in (ROOT / page).read_text().splitlines() if re.search(pattern, line)]
 
 
-def test_basic_guides_are_found_in_every_section_of_the_index() -> None:
-    names = ("one-host", "tutorial", "going-back", "failover", "web-ui", "concepts")
+def test_basic_guides_are_found_in_the_table_of_the_readme() -> None:
+    names = ("tutorial", "install", "failover", "operations", "web-ui", "troubleshooting")
     assert {f"docs/{name}.md" for name in names} <= set(BASIC_GUIDES)
 
 
@@ -56,4 +50,4 @@ def test_classic_option_is_described_only_in_the_reference_for_migration(name: s
     mention = rf"`{name}( =.*)?`|^{name} *="
     pages = (*BASIC_GUIDES, *OPTION_REFERENCES)
     assert [(page, line) for page in pages for line in lines_with(mention, page)] == []
-    assert lines_with(mention, "docs/classic-options.md")
+    assert lines_with(mention, "docs/classic-supvisors.md")

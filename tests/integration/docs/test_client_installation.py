@@ -21,7 +21,7 @@ from tests.support.client.builds import run
 from tests.support.client.harness import BODIES, Publisher
 from tests.support.client.java import SOURCE
 from tests.support.client.program import running
-from tests.support.docs.pages import BLOCK
+from tests.support.docs.pages import BLOCK, chapter
 from tests.support.ports import free_port
 from tests.support.tree import ROOT
 
@@ -63,8 +63,8 @@ for target, cause in ((sys.argv[1], "refused"), ("supervisord.conf", "pip instal
 """
 
 
-def first_block(page: str, language: str) -> str:
-    text = (ROOT / "docs" / page).read_text()
+def first_block(client: str, language: str) -> str:
+    text = chapter("client-libraries.md", client)
     return next(match[2] for match in BLOCK.finditer(text) if match[1] == language)
 
 
@@ -112,11 +112,11 @@ def repository_without_our_client(directory: Path) -> Path:
 
 
 def test_python_page_installs_the_client_in_an_empty_project(tmp_path: Path) -> None:
-    page = "python-client.md"
-    script = first_block(page, "sh").replace("/path/to/checkout", f"'{ROOT}'")
+    client = "Python"
+    script = first_block(client, "sh").replace("/path/to/checkout", f"'{ROOT}'")
     shell(script, tmp_path, f"PATH={Path(sys.executable).parent}:{os.environ['PATH']}")
     with closing(Publisher()) as publisher:
-        program = first_block(page, "python").replace("65002", str(publisher.port))
+        program = first_block(client, "python").replace("65002", str(publisher.port))
         assert_prints_an_event(publisher, f"{tmp_path}/.venv/bin/python", "-Iuc", program)
     run(f"{tmp_path}/.venv/bin/python", "-Ic", LIGHT_CLIENT, f"http://127.0.0.1:{free_port()}")
     assert_sample_prints_an_event("python", tmp_path)
@@ -124,7 +124,7 @@ def test_python_page_installs_the_client_in_an_empty_project(tmp_path: Path) -> 
 
 @pytest.mark.needs("java")
 def test_java_page_installs_the_client_for_an_empty_maven_project(tmp_path: Path) -> None:
-    page = "java-client.md"
+    client = "Java"
     repository = repository_without_our_client(tmp_path / "repository")
     options = (
         f"MAVEN_OPTS={os.environ.get('MAVEN_OPTS', '')} -Dmaven.repo.local={repository} "
@@ -132,13 +132,13 @@ def test_java_page_installs_the_client_for_an_empty_maven_project(tmp_path: Path
     )
     checkout = tmp_path / "checkout"
     shutil.copytree(SOURCE, checkout / "clients/java", ignore=shutil.ignore_patterns("target"))
-    shell(first_block(page, "sh"), checkout, options)
-    assert_sample_prints_an_event("java", checkout, first_block(page, "sh").splitlines())
+    shell(first_block(client, "sh"), checkout, options)
+    assert_sample_prints_an_event("java", checkout, first_block(client, "sh").splitlines())
 
     project = tmp_path / "project"
     sources = project / "src/main/java"
     sources.mkdir(parents=True)
-    (project / "pom.xml").write_text(POM.format(first_block(page, "xml")))
+    (project / "pom.xml").write_text(POM.format(first_block(client, "xml")))
     with closing(Publisher()) as publisher:
         name, source, _ = sample("java")
         (sources / name).write_text(source.replace("65002", str(publisher.port)))
@@ -155,5 +155,5 @@ def test_cpp_sample_builds_in_a_checkout_and_prints_an_event(tmp_path: Path) -> 
 
 def test_python_page_installs_the_versions_that_the_package_requires() -> None:
     required = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
-    words = shlex.split(first_block("python-client.md", "sh"))
+    words = shlex.split(first_block("Python", "sh"))
     assert len(set(words) & set(required)) == 2

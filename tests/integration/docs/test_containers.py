@@ -1,4 +1,4 @@
-"""Run the Compose example of docs/containers.md without a container engine.
+"""Run the Compose example of docs/install.md without a container engine.
 
 Each container is imitated with network, PID, UTS and mount namespaces. Its files, entrypoint,
 environment, volumes and health check are read from the Dockerfile and compose.yaml. The Python

@@ -12,17 +12,17 @@ import pytest
 
 from tests.support.client.builds import CMAKE_VERSION
 from tests.support.client.program import running
+from tests.support.docs.pages import chapter, read
 from tests.support.live.harness import LiveHost, serving
 from tests.support.tree import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp"), pytest.mark.long("live-long")]
 
-PAGE = (ROOT / "docs" / "cpp-client.md").read_text()
-TABS = (ROOT / "docs" / "event-port.md").read_text()
+PAGE = read("client-libraries.md")
 STRICT_FLAGS = "-Wall -Wextra -Wpedantic -Werror"
 
 
-def blocks(language: str, text: str = PAGE + TABS) -> list[str]:
+def blocks(language: str, text: str = PAGE) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
 
 
@@ -46,7 +46,7 @@ def prefix(tmp_path_factory: pytest.TempPathFactory) -> Path:
     `-Wpadded` stands for a newer compiler, whose new warnings must not fail a user's build.
     """
     folder = tmp_path_factory.mktemp("cpp")
-    (lines,) = blocks("text", PAGE)
+    (lines,) = blocks("text", chapter("client-libraries.md", "C++"))
     for line in lines.splitlines():
         here = line.replace("build/cpp", str(folder / "build"))
         run(here.replace("/usr/local", str(folder / "prefix")), ROOT, "-Wpadded")

@@ -9,14 +9,18 @@ import pytest
 from tests.release.drill.observer import status_of
 from tests.support.debian.hosts import Host
 from tests.support.debian.pages import run_page, steps
-from tests.support.docs.pages import BLOCK
+from tests.support.docs.pages import BLOCK, read
 from tests.support.docs.shop import SHOP_URL, UPDATE, guide, shop_hosts
 from tests.support.live.harness import wait_for
 
 pytestmark = [pytest.mark.needs("netns", "mmdebstrap", "debian-12"), pytest.mark.timeout(1800)]
 
-_, RELEASE, FAILURE, _, RELOAD, REPLICAS = guide("deploy.md").values()
-PROXY = guide("service-address.md")["nginx"]
+GUIDE = guide(read("deploy.md"))
+RELEASE = GUIDE["Deploy a release"]
+FAILURE = GUIDE["When a release fails"]
+RELOAD = GUIDE["Reload without a restart"]
+REPLICAS = GUIDE["Run replicas behind a proxy"]
+PROXY = guide(read("address-and-fencing.md"))["nginx"]
 #: The reader's releases respond with their host and number. The second has no web application.
 RELEASES = """
 cd /srv/shop

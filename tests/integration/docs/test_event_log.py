@@ -13,15 +13,14 @@ import msgspec
 
 from supvisors.wire.sync.watermarks import Cursor
 from tests.support.cli.harness import check_one_line, run
-from tests.support.docs.pages import BLOCK
+from tests.support.docs.pages import BLOCK, read
 from tests.support.live.harness import LiveHost, serving, wait_for
-from tests.support.tree import ROOT
 
 CAMERA: Final = "[program:camera]\ncommand = sleep 1000\nautostart = false\nstartsecs = 0\n"
 
 
 def documented_program(directory: Path) -> str:
-    blocks = (match[2] for match in BLOCK.finditer((ROOT / "docs" / "event-port.md").read_text()))
+    blocks = (match[2] for match in BLOCK.finditer(read("event-interface.md")))
     (text,) = (block for block in blocks if "[program:event_log]" in block)
     text = text.replace("= supvisors ", f"= {Path(sys.executable).with_name('supvisors')} ")
     # The command finds the configuration in its directory here, and in /etc on a real host.

@@ -30,6 +30,7 @@ def test_golden_case_files_named_as_evidence_exist() -> None:
 
 def test_every_documented_guarantee_names_a_test() -> None:
     _, _, promises = PAGE.partition("## Assumptions")
+    promises, _, _ = promises.partition("\n## Known issues\n")
     sections = promises.split("\n## ")[1:]
     assert sections
     for section in sections:

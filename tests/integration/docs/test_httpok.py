@@ -1,4 +1,4 @@
-"""Superlance's `httpok` behaves under failover as docs/other-tools.md describes."""
+"""Superlance's `httpok` behaves under failover as docs/health-checks.md describes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.live.harness import TIMEOUT_S, LiveHost, serving
 from tests.support.ports import free_port
 from tests.support.tree import ROOT
 
-(COMMAND,) = re.findall(r"command = (httpok .*)", (ROOT / "docs/other-tools.md").read_text())
+(COMMAND,) = re.findall(r"command = (httpok .*)", (ROOT / "docs/health-checks.md").read_text())
 SHOP = "[group:shop]\nprograms = web\nfailover = together\n[program:web]\ncommand = sleep 1000\n"
 
 

@@ -14,6 +14,7 @@ from supvisors.bus.nats.nkey import new_seed, public_nkey
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.support.cli.harness import BASE, write
+from tests.support.docs.pages import chapter, read
 from tests.support.docs.shell import NAMES, run
 from tests.support.messages import assert_mentions
 from tests.support.ports import internal_port
@@ -21,7 +22,8 @@ from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.slow
 
-PAGE = ROOT / "docs" / "many-hosts.md"
+PAGE = ROOT / "docs" / "hosts-and-keys.md"
+KEYS = chapter(PAGE.name, "Distributing keys")
 #: In place of ssh: the command runs in the directory of that host.
 SSH = 'ssh() { (cd "$1" && shift && "$@"); }\nset -e\n'
 
@@ -37,10 +39,10 @@ def stores(tmp_path: Path) -> dict[str, KeyStore]:
     return {name: KeyStore(str(tmp_path / name / "state")) for name in NAMES}
 
 
-def blocks(language: str, page: Path = PAGE) -> list[str]:
-    """Return the blocks of the page in a language."""
-    found = re.findall(r"^```(\w*)\n(.*?)^```$", page.read_text(), re.M | re.S)
-    return [text for its, text in found if its == language]
+def blocks(language: str, text: str = KEYS) -> list[str]:
+    """Return the blocks of a text in a language."""
+    found = re.findall(r"^```(\w*)\n(.*?)^```$", text, re.M | re.S)
+    return [block for its, block in found if its == language]
 
 
 def all_know_each_other(stores: dict[str, KeyStore]) -> bool:
@@ -70,7 +72,7 @@ def hostile_ssh(output: str) -> str:
     return f"ssh() {{ [ $1 = alpha ] && printf %s {shlex.quote(output)}; }}\n"
 
 
-@pytest.mark.parametrize("page", ["many-hosts.md"])
+@pytest.mark.parametrize("page", ["hosts-and-keys.md"])
 def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
     page: str, stores: dict[str, KeyStore], tmp_path: Path
 ) -> None:
@@ -93,7 +95,7 @@ def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
 def test_documented_nats_shell_loop_rejects_a_changed_or_forged_key(
     page: str, tmp_path: Path
 ) -> None:
-    found = blocks("", PAGE.parent / page) + blocks("text", PAGE.parent / page)
+    found = blocks("", read(page)) + blocks("text", read(page))
     (script,) = (text.replace("ssh d1 ", "") for text in found if "keys nats --init" in text)
     options = "[supvisors]\ncluster = nats://n1\ndirectors = beta\nstate_dir = none\n"
     write(tmp_path, BASE + options)

@@ -15,7 +15,7 @@ from supvisors.domain.model import AddressState, SupvisorsState, SupvisorsStatus
 from tests.support.agent.contexts import VIEW, context_for
 from tests.support.tree import ROOT
 
-PAGE = (ROOT / "docs/migrating.md").read_text()
+PAGE = (ROOT / "docs/classic-supvisors.md").read_text()
 
 
 def rows(title: str) -> list[list[str]]:

@@ -1,4 +1,4 @@
-"""docs/one-host.md works without root, on a host where Debian's Supervisor is already running."""
+"""The tutorial for one host works without root, beside Debian's running Supervisor."""
 
 from __future__ import annotations
 
@@ -9,12 +9,13 @@ import pytest
 from tests.support.debian.checkout import guides_root
 from tests.support.debian.hosts import debian_hosts
 from tests.support.debian.pages import copy_checkout, follow_guide, steps
+from tests.support.docs.pages import chapter
 from tests.support.docs.shell import BIN
 from tests.support.docs.shop import STOP_SERVICES, guide
 
 pytestmark = [pytest.mark.needs("netns", "mmdebstrap", "debian-12"), pytest.mark.timeout(1800)]
 
-PAGE = guide("one-host.md")
+PAGE = guide(chapter("tutorial.md", "One host"))
 
 
 @pytest.mark.parametrize("tool", ["uv", pytest.param("pipx", marks=pytest.mark.long("live-long"))])
@@ -44,6 +45,6 @@ def test_guide_leads_from_a_checkout_to_the_web_ui(tmp_path: Path, tool: str) ->
         link = host.run(f"{ui.script.strip()} 2>/dev/null", user="admin")
         assert "<html" in host.run(f"curl --fail --compressed '{link}'")
 
-        follow_guide(host, PAGE["Clean up"], user="admin")
+        follow_guide(host, PAGE["Remove the trial"], user="admin")
         host.wait_for("! pgrep -u admin 'python|supervisord'")
         assert host.run("supervisorctl pid") == system_pid

@@ -18,6 +18,7 @@ from supvisors.cli.command_table import load_command
 from supvisors.cli.setup.web_setup import DEFAULT_PORT
 from supvisors.domain.model import AddressState, SupvisorsState
 from tests.support.cli.harness import run_in_new_interpreter
+from tests.support.docs.pages import chapter
 from tests.support.docs.shell import run
 from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import LiveHost, serving, wait_for
@@ -26,7 +27,17 @@ from tests.support.live.nats_setup import nats_options, servers
 from tests.support.live.netkeys import make_keys
 from tests.support.tree import ROOT
 
-TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("operations.md", "other-tools.md"))
+PROCEDURES = (
+    ("operations.md", "Changing programs and options"),
+    ("operations.md", "Backups"),
+    ("operations.md", "When most hosts are down"),
+    ("monitoring.md", "Monitor with a command"),
+    ("install.md", "Upgrade"),
+    ("configuration.md", "Apply a change"),
+    ("deploy.md", "Ansible and other tools"),
+    ("hosts-and-keys.md", "Set up a cluster with Ansible"),
+)
+TEXT = "".join(chapter(page, title) for page, title in PROCEDURES)
 RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
   <program pattern="_"><addresses>alpha</addresses><start_sequence>1</start_sequence></program>
 </application></root>"""
@@ -56,7 +67,7 @@ def test_documented_supervisorctl_commands_exist() -> None:
 
 
 def test_reference_has_a_row_for_every_state() -> None:
-    rows = re.findall(r"^\| ([A-Z_]+) \|", (ROOT / "docs/states.md").read_text(), re.M)
+    rows = re.findall(r"^\| ([A-Z_]+) \|", chapter("monitoring.md", "States"), re.M)
     assert rows == [state.name for state in (*SupvisorsState, *AddressState)]
 
 

@@ -1,6 +1,6 @@
 """The examples in the documentation work: commands and Python run, and configurations are valid.
 
-Every fenced block of README.md and docs/ is run or read: `sh` blocks line by line beside a
+Every fenced block of docs/ is run or read: `sh` blocks line by line beside a
 real supervisord, `python` blocks against its event port, `ini` blocks by `supvisors check`,
 `xml` blocks as rules files; `yaml` blocks in test_many_hosts.py, `cpp` and `cmake` blocks in
 test_cpp_page.py, `java` blocks in tests/integration/clients/test_java.py.
@@ -20,49 +20,53 @@ import pytest
 
 from supvisors.rules import parse_rules
 from tests.support.cli.harness import run
-from tests.support.docs.pages import BLOCK, HTTP_PAGES, SHOP_PAGES
+from tests.support.docs.pages import BLOCK, HTTP_GUIDES, SHOP_GUIDES, chapter, read
 from tests.support.live.harness import LiveHost, serving, wait_for
 from tests.support.tree import ROOT
 
-ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 #: These need Debian packages, and have their own tests in a private Debian root.
-DEBIAN_PAGES = (
-    "README.md",
-    "tutorial.md",
-    "install.md",
-    "recipes.md",
-    "deploy.md",
-    "django.md",
-    "going-back.md",
-    "one-host.md",
-    "scheduled-jobs.md",
+DEBIAN_GUIDES = (
+    read("tutorial.md"),
+    read("install.md"),
+    read("scheduled-jobs.md"),
+    chapter("recipes-and-secrets.md", "Recipes"),
+    chapter("deploy.md", "Deploy a release"),
+    chapter("deploy.md", "When a release fails"),
+    chapter("deploy.md", "Reload without a restart"),
+    chapter("deploy.md", "Run replicas behind a proxy"),
+    chapter("large-clusters.md", "Run a NATS server with systemd"),
 )
-#: test_secrets_and_data.py runs the files of the last page on three hosts.
-OTHER_PAGES = (*HTTP_PAGES, *DEBIAN_PAGES, "secrets-and-data.md")
-PAGES = [page for page in ALL_PAGES if page.name not in OTHER_PAGES]
+TESTED_ELSEWHERE = (
+    *HTTP_GUIDES.values(),
+    *DEBIAN_GUIDES,
+    # test_secrets_and_data.py
+    chapter("recipes-and-secrets.md", "Secrets, logs and data"),
+    # test_client_installation.py
+    chapter("client-libraries.md", "Install the Python client"),
+    chapter("client-libraries.md", "Install the Java client"),
+)
+#: The parts whose shell blocks other tests run. Their other blocks are tested here.
+SHELL_TESTED_ELSEWHERE = (*SHOP_GUIDES, chapter("event-interface.md", "Event clients"))
+PAGES = [page.name for page in sorted((ROOT / "docs").glob("*.md"))]
 #: The commands that a shell block may begin with. CI runs the `make` targets separately.
 COMMANDS = ("supvisors", "supervisorctl")
 LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml"}
 
 
-def _text(page: Path) -> str:
-    """Return a page without the parts that the tests of installations run.
-
-    These are test_client_installation.py, and tests/release/package/test_install_page.py.
-    """
-    if page.name in ("event-interface.md", "nats.md"):
-        return BLOCK.sub(lambda block: "" if block[1] == "sh" else block[0], page.read_text())
-    if page.name not in ("python-client.md", "java-client.md"):
-        return page.read_text()
-    return re.sub(r"^## Install\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)
+def _text(page: str, language: str) -> str:
+    """Return a page without the parts in which other tests run the blocks of a language."""
+    text = read(page)
+    for part in (*TESTED_ELSEWHERE, *(SHELL_TESTED_ELSEWHERE if language == "sh" else ())):
+        text = text.replace(part, "")
+    return text
 
 
 def blocks(language: str) -> list[tuple[str, str]]:
     """Return page name and text of every block in a language."""
     return [
-        (page.name, match.group(2))
+        (page, match.group(2))
         for page in PAGES
-        for match in BLOCK.finditer(_text(page))
+        for match in BLOCK.finditer(_text(page, language))
         if match.group(1) == language
     ]
 
@@ -72,7 +76,6 @@ def shell_lines() -> list[tuple[str, str]]:
     return [
         (page, line)
         for page, text in blocks("sh")
-        if page not in SHOP_PAGES
         for line in text.splitlines()
         if line and not line.startswith(("#", "make ", "git ", "cd ", "pip "))
     ]
@@ -88,7 +91,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
 
 
 def test_every_code_block_has_a_tested_language() -> None:
-    kinds = {match.group(1) for page in PAGES for match in BLOCK.finditer(page.read_text())}
+    kinds = {match.group(1) for page in PAGES for match in BLOCK.finditer(_text(page, ""))}
     assert kinds <= LANGUAGES
     assert {"sh", "python", "ini"} <= kinds
 

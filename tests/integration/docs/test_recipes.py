@@ -1,4 +1,4 @@
-"""The exact texts of docs/recipes.md, with Debian's programs on three private Debian hosts.
+"""The exact texts of the manual's recipes, with Debian's programs on three private Debian hosts.
 
 The recipes share one cluster and go through each fault at the same time, because most of the time
 is spent waiting. The tests therefore depend on their order.
@@ -23,8 +23,8 @@ from tests.release.drill.observer import status_of, supervised_pids
 from tests.support.debian.checkout import form_cluster, recipes_root
 from tests.support.debian.hosts import Host, debian_hosts
 from tests.support.debian.pages import run_page, sections
+from tests.support.docs.pages import chapter
 from tests.support.live.harness import alive, wait_for
-from tests.support.tree import ROOT
 
 pytestmark = [
     pytest.mark.needs("netns", "mmdebstrap", "debian-12"),
@@ -35,7 +35,7 @@ pytestmark = [
 T = TypeVar("T")
 Hosts = Mapping[str, Host]
 
-PAGE = (ROOT / "docs/recipes.md").read_text()
+PAGE = chapter("recipes-and-secrets.md", "Recipes")
 INTRODUCTION, *RECIPES = sections(PAGE).values()
 FILE_BLOCK = re.compile(r"^```(?!sh)\w+\n(.*?)^```$", re.M | re.S)
 #: The slowest recovery, that of a hung Celery worker, takes about four minutes.

@@ -1,4 +1,4 @@
-"""The ground station of secrets-and-data.md, with the page's files and the real Redis and rsync.
+"""The ground station of recipes-and-secrets.md, with its files and the real Redis and rsync.
 
 All hosts share one machine. So each has its own directories, and `ssh` runs its command locally.
 """
@@ -15,16 +15,16 @@ from typing import Final
 import pytest
 
 from tests.support.cli.harness import run
+from tests.support.docs.pages import chapter
 from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import free_port, wait_for
 from tests.support.live.managed import managed, pid_of, wait_copies
 from tests.support.runner.requirements import PEERS
-from tests.support.tree import ROOT
 from tests.support.web.harness import tool
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("redis", "rsync")]
 
-PAGE: Final = (ROOT / "docs/secrets-and-data.md").read_text()
+PAGE: Final = chapter("recipes-and-secrets.md", "Secrets, logs and data")
 #: It takes the place of the user's web server, and exits if Redis rejects its password.
 WEB: Final = """sh -c 'redis-cli -e -p 6379 -a "$(echo "$REDIS_URL" | cut -d: -f3 | cut -d@ -f1)" \
 ping && exec sleep 1000'"""

@@ -1,4 +1,4 @@
-"""Clients find a moving service through the HAProxy, nginx and DNS recipes of service-address.md.
+"""Clients find a moving service through the HAProxy, nginx and DNS recipes of the manual.
 
 Only the network and the directories of the page are replaced. `ssh` runs its command locally.
 """
@@ -39,7 +39,7 @@ http {
 
 def install_recipes(directory: Path) -> str:
     """Write the files that the page shows, and return the section of its hook."""
-    page = (ROOT / "docs/service-address.md").read_text().replace("192.0.2", NETWORK)
+    page = (ROOT / "docs/address-and-fencing.md").read_text().replace("192.0.2", NETWORK)
     parts = sections(re.sub("/var(?=/lib)|/usr/local(?=/bin)", str(directory), page))
     text = parts["HAProxy"] + parts["nginx"] + parts["DNS"]
     *blocks, hook = re.findall(r"^```\w+\n(.*?)^```$", text, re.M | re.S)

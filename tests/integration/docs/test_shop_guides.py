@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.debian.hosts import Host
 from tests.support.debian.pages import follow_guide, steps
-from tests.support.docs.pages import BLOCK, SHOP_PAGES
+from tests.support.docs.pages import BLOCK, SHOP_GUIDES, read
 from tests.support.docs.shop import SHOP_URL, UPDATE, guide, shop_hosts
 from tests.support.tree import ROOT
 
@@ -30,7 +30,10 @@ class Reader:
     def __init__(self, hosts: Mapping[str, Host]) -> None:
         self.alpha, self.beta, self.gamma = hosts.values()
         self.remaining = {
-            title: text for page in SHOP_PAGES for title, text in guide(page).items() if steps(text)
+            title: text
+            for part in SHOP_GUIDES
+            for title, text in guide(part).items()
+            if steps(text)
         }
 
     def follow(self, title: str, host: Host | None = None) -> None:
@@ -55,9 +58,8 @@ def set_up(reader: Reader) -> None:
     reader.follow("Put an application under failover")
     reader.expect_shop_on("alpha")
     reader.follow("Check that a failover would work")
-    reader.follow("Monitoring")
+    reader.follow("Monitor with a command")
     reader.follow("Changing programs and options")
-    reader.follow("Upgrading a cluster")
 
 
 def crash_programs(reader: Reader) -> None:
@@ -110,7 +112,7 @@ def operate(reader: Reader) -> None:
 
 
 def run_jobs(reader: Reader) -> None:
-    page = guide("scheduled-jobs.md")
+    page = guide(read("scheduled-jobs.md"))
     report = dict(BLOCK.findall(page["Add a job"]))["ini"]
     assert report in (ROOT / "examples/shop.conf").read_text()
     reader.follow("Add a job")

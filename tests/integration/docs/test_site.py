@@ -22,6 +22,7 @@ from supvisors import client
 from tests.support.runner.requirements import AXE
 from tests.support.tree import ROOT
 from tests.support.ui.browser import chromium
+from tools import python_reference
 from tools.docs_site import PATTERNS
 
 #: The addresses that a browser requests without a click. `source` shows a repository's statistics.
@@ -101,7 +102,7 @@ def test_pages_and_search_pass_accessibility_checks(
         page.goto(f"{site_url}/index.html")
         faults = axe_violations(page)
 
-        page.goto(f"{site_url}/docs/event-port.html?h=events")
+        page.goto(f"{site_url}/docs/client-libraries.html?h=events")
         page.get_by_title("Copy to clipboard").first.click()
         expect(page.locator(".md-dialog")).to_contain_text("Copied")
         expect(page.locator(".md-dialog--active")).to_have_count(0)
@@ -117,14 +118,19 @@ def test_pages_and_search_pass_accessibility_checks(
 
 
 def test_event_examples_have_a_tab_for_each_language(site: Path) -> None:
-    tabs = html.parse(site / "docs/event-port.html").getroot().find_class("tabbed-set")[0]
+    tabs = html.parse(site / "docs/client-libraries.html").getroot().find_class("tabbed-set")[0]
     assert tabs.xpath(".//label/text()") == ["Python", "Java", "C++"]
     assert len(tabs.find_class("highlight")) == 3
 
 
 def test_python_reference_has_every_exported_name(site: Path) -> None:
-    anchors = html.parse(site / "docs/python-reference.html").xpath("//@id")
-    assert {f"supvisors.client.{name}" for name in client.__all__} <= set(anchors)
+    titles = html.parse(site / "docs/python-reference.html").xpath("//h3/code/text()")
+    assert set(client.__all__) <= set(titles)
+
+
+def test_python_reference_is_current() -> None:
+    is_current = python_reference.TARGET.read_text() == python_reference.source()
+    assert is_current, "docs/python-reference.md is out of date: run 'make fmt' to regenerate it"
 
 
 def test_readme_and_tutorial_quote_the_example_file() -> None:
@@ -137,13 +143,13 @@ def test_readme_and_tutorial_quote_the_example_file() -> None:
 @pytest.mark.parametrize(("language", "name"), [("ini", "notes.conf.j2"), ("yaml", "release.yml")])
 def test_django_guide_quotes_the_example_file(language: str, name: str) -> None:
     example = (ROOT / "examples/django" / name).read_text()
-    assert f"```{language}\n{example}```" in (ROOT / "docs/django.md").read_text()
+    assert f"```{language}\n{example}```" in (ROOT / "examples/django/README.md").read_text()
 
 
 def test_link_to_a_missing_heading_fails_the_build(tmp_path: Path) -> None:
     checkout = copy_sources(tmp_path)
     with (checkout / "docs/glossary.md").open("a") as page:
-        page.write("\nSee [this](concepts.md#no-such-heading).\n")
+        page.write("\nSee [this](tutorial.md#no-such-heading).\n")
     done = make_docs(checkout)
     assert done.returncode != 0
     assert "#no-such-heading" in done.stderr

@@ -1,4 +1,4 @@
-"""The procedures and metrics of `docs/nats.md`, with real hosts on three servers with TLS."""
+"""The documented NATS procedures and metrics, with real hosts on three servers with TLS."""
 
 from __future__ import annotations
 

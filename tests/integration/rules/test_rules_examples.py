@@ -26,6 +26,7 @@ from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.document import Element
 from supvisors.rules.sections import application_element
 from tests.support.cli.harness import run
+from tests.support.docs.pages import DJANGO_GUIDE, read
 from tests.support.live.cluster import EVERY_S, LONG, QUICK, LiveCluster, cluster
 from tests.support.live.harness import BASE, wait_for
 from tests.support.tree import ROOT
@@ -54,19 +55,20 @@ def _rules_of_options(text: str) -> str:
 
 
 def _examples() -> Iterator[tuple[str, str]]:
-    for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))):
+    for page in (ROOT / "README.md", DJANGO_GUIDE, *sorted((ROOT / "docs").rglob("*.md"))):
         blocks = re.findall(r"^```xml\n(?!<dependency>)(.*?)^```$", page.read_text(), re.M | re.S)
         options = re.findall(r"^```ini\n(.*?)^```$", page.read_text(), re.M | re.S)
         # Replicas never move. tests/integration/docs/test_deploy.py runs their example.
         options = [text for text in options if "instances = each" not in text]
         blocks += [_rules_of_options(o) for o in options if "failover =" in o and "[program:" in o]
-        yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
+        name = page.parent.name if page == DJANGO_GUIDE else page.name
+        yield from ((f"{name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
     yield "demo", shop.RULES.format(database="beta, gamma, alpha", printer="alpha")
 
 
 EXAMPLES = dict(_examples())
-DEFAULT_RUN = "rules.md-1"
+DEFAULT_RUN = "classic-supvisors.md-1"
 
 
 def _application(name: str, strategy: str, **programs: str) -> str:
@@ -255,7 +257,7 @@ def kill(hosts: LiveCluster, name: str, expected: set[str]) -> dict[str, list[st
 #: The name, sections, default and example of each option in the two references.
 OPTIONS = re.findall(
     r"^### `(\w+)`$.*?^- Section: (.*?)\n- Default: (.*?)\n- Example: `(.*?)`$",
-    "".join((ROOT / f"docs/{name}-options.md").read_text() for name in ("program", "classic")),
+    "".join(map(read, ("program-options.md", "classic-supvisors.md"))),
     re.M | re.S,
 )
 RULES = [each for each in OPTIONS if each[0] not in HOST_OPTIONS]

@@ -55,7 +55,7 @@ def test_every_alert_is_tested_documented_and_uses_existing_metrics() -> None:
     text = ALERTS.read_text()
     assert re.findall(r"alert: (\w+)", text) == list(FAULTS)
     assert set(re.findall(r"supvisors_(\w+)", text)) <= METRICS.keys()
-    page = (ROOT / "docs/nats.md").read_text()
+    page = (ROOT / "docs/large-clusters.md").read_text()
     assert [name for name in FAULTS if f"`{name}`" not in page] == []
 
 

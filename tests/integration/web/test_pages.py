@@ -19,7 +19,7 @@ import pytest
 from supvisors.config.hooks import HOOK_VARIABLES
 from supvisors.web.routes.metrics import METRICS
 from tests.support.cli.harness import BASE, run, write
-from tests.support.docs.pages import BLOCK, HTTP_PAGES
+from tests.support.docs.pages import BLOCK, HTTP_GUIDES
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.ports import free_port
 from tests.support.tree import ROOT
@@ -38,7 +38,6 @@ from tests.support.web.harness import (
 )
 
 EXAMPLES = ROOT / "examples" / "http"
-TEXTS = {page: (ROOT / "docs" / page).read_text() for page in HTTP_PAGES}
 SHOP = (
     "[group:shop]\nprograms = web, report\nfailover = together\n"
     "[program:web]\ncommand = sleep 1000\n"
@@ -51,7 +50,7 @@ PAGERDUTY_KEY = "0123456789$bcd%f" * 2
 
 
 def blocks(page: str, language: str) -> list[str]:
-    return [match[2] for match in BLOCK.finditer(TEXTS[page]) if match[1] == language]
+    return [match[2] for match in BLOCK.finditer(HTTP_GUIDES[page]) if match[1] == language]
 
 
 def run_shell(host: Host, page: str) -> str:
@@ -61,31 +60,31 @@ def run_shell(host: Host, page: str) -> str:
 
 
 def test_every_code_block_is_tested_and_every_name_is_documented() -> None:
-    assert {page: {m[1] for m in BLOCK.finditer(text)} for page, text in TEXTS.items()} == {
-        "http-server.md": {"sh", "ini", "nginx", "caddyfile"},
-        "http-api.md": {"sh", "text"},
-        "prometheus.md": {"sh", "yaml"},
-        "hooks.md": {"sh", "ini"},
+    assert {page: {m[1] for m in BLOCK.finditer(text)} for page, text in HTTP_GUIDES.items()} == {
+        "server": {"sh", "ini", "nginx", "caddyfile"},
+        "api": {"sh", "text"},
+        "prometheus": {"sh", "yaml"},
+        "hooks": {"sh", "ini"},
     }
     names = {
-        "hooks.md": [f"${name}" for name in HOOK_VARIABLES],
-        "prometheus.md": [f"supvisors_{name}" for name in METRICS],
+        "hooks": [f"${name}" for name in HOOK_VARIABLES],
+        "prometheus": [f"supvisors_{name}" for name in METRICS],
     }
-    assert [n for page in names for n in names[page] if f"`{n}`" not in TEXTS[page]] == []
+    assert [n for page in names for n in names[page] if f"`{n}`" not in HTTP_GUIDES[page]] == []
 
 
 @pytest.mark.needs("openssl")
 def test_documented_options_pass_the_configuration_check(tmp_path: Path) -> None:
     make_certificate(tmp_path)
-    for text in blocks("http-server.md", "ini"):
+    for text in blocks("server", "ini"):
         done = run("check", write(tmp_path, BASE + text.replace("65080", str(free_port()))))
         assert done.returncode == 0, done.stdout
 
 
 @pytest.mark.needs("curl")
 def test_documented_shell_commands_work(host: Host) -> None:
-    assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http-server.md")
-    assert "(script by http) stopped camera:camera" in run_shell(host, "http-api.md")
+    assert '{"name":"deploy","role":"operate"}' in run_shell(host, "server")
+    assert "(script by http) stopped camera:camera" in run_shell(host, "api")
 
 
 @pytest.mark.needs("curl")
@@ -95,11 +94,11 @@ def test_documented_hooks_deliver(fresh: Host, tmp_path: Path) -> None:
     fresh.supervisord.environment["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
     write(tmp_path, f"PAGERDUTY_KEY={PAGERDUTY_KEY}\n", "pager.env")
     with receiving() as chat:
-        hooks = "".join(blocks("hooks.md", "ini")).replace("/etc/supervisor", str(tmp_path))
+        hooks = "".join(blocks("hooks", "ini")).replace("/etc/supervisor", str(tmp_path))
         hooks = re.sub(r"https://(chat.example.org|events.pagerduty.com)", chat.url, hooks)
         fresh.write(PROGRAMS + hooks)
         fresh.start()
-        run_shell(fresh, "hooks.md")
+        run_shell(fresh, "hooks")
         mail = email.message_from_string(mails.read_text())
         assert mail["subject"].startswith("Supvisors")
         assert "test message from hook mail" in str(mail.get_payload())
@@ -135,7 +134,7 @@ def pagerduty_actions(events: list[Any], alert: str) -> list[tuple[str, str]]:
 @pytest.fixture(scope="module")
 def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
     with hosted(tmp_path_factory.mktemp("proxied")) as host:
-        host.write(options=blocks("http-server.md", "ini")[-1].partition("65080")[2])
+        host.write(options=blocks("server", "ini")[-1].partition("65080")[2])
         host.start()
         yield host
 
@@ -158,9 +157,7 @@ def test_documented_reverse_proxy_configurations_work(
         "443": caller.port,
         "listen ": "listen 127.0.0.1:",
     }
-    text = re.sub(
-        "|".join(ours), lambda match: str(ours[match[0]]), blocks("http-server.md", language)[0]
-    )
+    text = re.sub("|".join(ours), lambda match: str(ours[match[0]]), blocks("server", language)[0])
     if language == "nginx":
         text += "".join(f"{k}_temp_path t;" for k in "client_body proxy fastcgi uwsgi scgi".split())
         argv = [
@@ -206,9 +203,9 @@ def test_prometheus_scrapes_metrics_raises_alerts_and_runs_the_dashboard_queries
     host.start()
     directory = host.supervisord.directory
     server = Caller(free_port())
-    run_shell(host, "prometheus.md")
+    run_shell(host, "prometheus")
     shutil.copy(EXAMPLES / "alerts.yml", directory)
-    text = "".join(blocks("prometheus.md", "yaml")).replace("65080", str(host.port))
+    text = "".join(blocks("prometheus", "yaml")).replace("65080", str(host.port))
     conf = write(
         directory, f"{text}global: {{scrape_interval: 2s, evaluation_interval: 1s}}", "p.yml"
     )

@@ -16,7 +16,7 @@ from tests.support.tree import ROOT
 
 pytestmark = MARKS
 
-PAGE = (ROOT / "docs/django.md").read_text()
+PAGE = (ROOT / "examples/django/README.md").read_text()
 GUIDE = sections(PAGE)
 QUICK_START = sections((ROOT / "README.md").read_text())["Form a cluster"]
 #: The hosts cannot download packages, so their root already has those that the guide installs.

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 from tests.support.debian.hosts import MARKS, Host
+from tests.support.debian.install_page import GOING_BACK
 from tests.support.debian.pages import follow_guide, run_page, sections, steps, three_empty_hosts
 from tests.support.debian.tutorial import TUTORIAL, deploy_shop, hosts_running
 from tests.support.live.netns import NETWORK
-from tests.support.tree import ROOT
 
 pytestmark = MARKS
 
-GUIDE = sections((ROOT / "docs/going-back.md").read_text().replace("192.0.2", NETWORK))
+GUIDE = sections(GOING_BACK.replace("192.0.2", NETWORK))
 SERVICES = ("redis-server .*", ".*/gunicorn .* shop", "python3 .*shop.py work")
 LOG = "/var/log/supervisor/supervisord.log"
 

@@ -18,7 +18,7 @@ pytestmark = MARKS
 DEBIAN = "Install the Debian package"
 EXISTING = "Install into the environment of your supervisord"
 NATS = "Run a NATS server with systemd"
-NATS_PAGE = sections((ROOT / "docs" / "nats.md").read_text())
+NATS_PAGE = sections((ROOT / "docs" / "large-clusters.md").read_text())
 UPGRADE = "Upgrade"
 REMOVE_DEBIAN = "Remove the Debian package"
 

@@ -1,4 +1,4 @@
-"""Three running hosts are upgraded and downgraded one at a time, as docs/operations.md describes.
+"""Three running hosts are upgraded and downgraded one at a time, as docs/install.md describes.
 
 The test does not ask Supvisors what ran. Each program logs its own start and exit, with the
 monotonic clock that all hosts share.
@@ -31,7 +31,7 @@ from tests.support.tree import ROOT
 
 pytestmark = MARKS
 
-PROCEDURE = sections((ROOT / "docs" / "operations.md").read_text())["Upgrading a cluster"]
+PROCEDURE = sections((ROOT / "docs" / "install.md").read_text())["Upgrading a cluster"]
 SERVICES = ("database", "web", "worker")
 STOPPED = ("stopped_by_supvisors", "stopped_by_supervisorctl")
 RULE = """

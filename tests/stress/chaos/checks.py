@@ -21,7 +21,7 @@ from tests.stress.chaos.processes import Process
 STARTUP_S: Final = 2.0
 #: An event may take this long to leave its host.
 DELIVERY_S: Final = 2.0
-#: The limits for the agent of a small cluster, and for `state_dir` (docs/event-port.md).
+#: The limits for the agent of a small cluster, and for `state_dir` (docs/event-interface.md).
 MEMORY_MB_MAX: Final = 300
 DISK_MB_MAX: Final = 120
 

@@ -22,7 +22,7 @@ from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
 from tests.support.checker.slots import HistoryView, Slot, ready_s
 
-#: A host restarts an unhealthy process this many times within the window (docs/check-reference.md).
+#: A host restarts an unhealthy process this many times within the window (docs/health-checks.md).
 HEALTH_RESTARTS_MAX: Final = 5
 HEALTH_RESTART_WINDOW_S: Final = 600.0
 #: It leaves an unhealthy service running after this many restarts in a row.

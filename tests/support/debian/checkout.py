@@ -11,6 +11,7 @@ from pathlib import Path
 
 from tests.support.debian.debian_root import debian_root
 from tests.support.debian.hosts import Host
+from tests.support.docs.pages import chapter
 from tests.support.runner.requirements import DEBIAN_VENV
 from tests.support.tree import ROOT
 
@@ -32,8 +33,8 @@ def guides_root() -> Path:
 
 
 def recipes_root() -> Path:
-    """Return a Debian root with Supervisor and the packages that docs/recipes.md installs."""
-    page = (ROOT / "docs/recipes.md").read_text()
+    """Return a Debian root with Supervisor and the packages that the recipes install."""
+    page = chapter("recipes-and-secrets.md", "Recipes")
     packages = " ".join(re.findall(r"^apt install -y (.+)$", page, re.M)).split()
     return debian_root("recipes", sorted([*packages, "supervisor"]))
 

@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.debian.hosts import Host, built_package, debian_hosts
+from tests.support.docs.pages import HEADING
 from tests.support.tree import MADE, ROOT
 
 #: A `sh` block, and the `text` block that follows it before any other block or heading.
 _STEP = re.compile(
     r"^```sh\n(.*?)^```\n(?:(?:(?!```|#)[^\n]*\n)*```text\n(.*?)^```$)?", re.M | re.S
 )
-_HEADING = re.compile(r"^```.*?^```$|^(#+) ([^\n]+)$", re.M | re.S)
 _DOWNLOAD = re.compile(r"^(.*\bpip (?:install|wheel) .*\n|make .*\n)", re.M)
 _OPERATOR = re.compile(r"\|\||&&|[|;]")
 #: A block with one command that changes nothing.
@@ -42,7 +42,7 @@ def steps(markdown: str) -> list[Step]:
 
 def sections(markdown: str) -> dict[str, str]:
     """Return the text below each heading, up to the next heading of any level."""
-    headings = [match for match in _HEADING.finditer(markdown) if match[1]]
+    headings = [match for match in HEADING.finditer(markdown) if match[1]]
     ends = [*(match.start() for match in headings[1:]), len(markdown)]
     return {
         match[2]: markdown[match.end() : end] for match, end in zip(headings, ends, strict=True)

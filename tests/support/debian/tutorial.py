@@ -6,10 +6,11 @@ from collections.abc import Mapping
 
 from tests.support.debian.hosts import Host
 from tests.support.debian.pages import run_page
+from tests.support.docs.pages import chapter
 from tests.support.live.netns import NETWORK
 from tests.support.tree import ROOT
 
-TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text().replace("192.0.2", NETWORK)
+TUTORIAL = chapter("tutorial.md", "Three hosts").replace("192.0.2", NETWORK)
 
 
 def hosts_running(hosts: Mapping[str, Host], command: str) -> list[str]:

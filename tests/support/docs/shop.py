@@ -20,9 +20,8 @@ UPDATE = "supvisors cluster update --yes --healthy-time 1"
 STOP_SERVICES = "systemctl disable --now redis-server"
 
 
-def guide(name: str) -> dict[str, str]:
-    """Return the sections of a page in docs/, with the same short wait as `UPDATE`."""
-    text = (ROOT / "docs" / name).read_text()
+def guide(text: str) -> dict[str, str]:
+    """Return the sections of a guide, with the same short wait as `UPDATE`."""
     return sections(re.sub(r"update --yes|--rolling 1", r"\g<0> --healthy-time 1", text))
 
 

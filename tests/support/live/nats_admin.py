@@ -1,4 +1,4 @@
-"""The administration of NATS servers as `docs/nats.md` describes it, for tests and benchmarks.
+"""The administration of NATS servers as `docs/large-clusters.md` describes it.
 
 The servers must have the users of `NatsServers.users`, because replacing one needs the system user.
 """
@@ -24,19 +24,19 @@ from tests.support.live.harness import wait_for
 from tests.support.ports import free_port
 from tests.support.tree import ROOT
 
-PAGE: Final = ROOT / "docs" / "nats.md"
+PAGE: Final = ROOT / "docs" / "large-clusters.md"
 POLL_S: Final = 0.3
 _NOT_A_PEER: Final = 10044
 
 
-def blocks(page: Path = PAGE) -> list[str]:
-    """Return the commands and configurations that a page shows."""
-    return re.findall(r"^ *```text\n(.*?)^ *```$", page.read_text(), re.M | re.S)
+def blocks() -> list[str]:
+    """Return the commands and configurations that the page shows."""
+    return re.findall(r"^ *```text\n(.*?)^ *```$", PAGE.read_text(), re.M | re.S)
 
 
-def documented(fragment: str, page: Path = PAGE) -> str:
-    """Return the only code block of a page that contains this text."""
-    (block,) = (text for text in blocks(page) if fragment in text)
+def documented(fragment: str) -> str:
+    """Return the only code block of the page that contains this text."""
+    (block,) = (text for text in blocks() if fragment in text)
     return block
 
 

@@ -1,4 +1,4 @@
-"""Certificates that are created and renewed as `docs/nats.md` describes, on real servers."""
+"""Certificates that are created and renewed as the manual describes, on real servers."""
 
 from __future__ import annotations
 
@@ -153,7 +153,7 @@ def write_documented_configuration(nats_servers: NatsServers, index: int, files:
         "/etc/nats": str(files),
         "/var/lib/nats": str(nats_servers.directory / name),
     }
-    text = documented("server_name", PAGE.with_name("large-clusters.md"))
+    text = documented("server_name")
     for old, new in changes.items():
         assert old in text
         text = text.replace(old, new)

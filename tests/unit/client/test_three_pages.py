@@ -9,11 +9,11 @@ import pytest
 from tests.support.tree import ROOT
 
 HEADING = "## Comparison of the clients\n"
-#: Page -> where the names of its column come from.
+#: Client -> where the names of its column come from.
 SOURCES = {
-    "python-client.md": ("src/supvisors/client", "src/supvisors/wire", "examples"),
-    "java-client.md": ("clients/java/src/main",),
-    "cpp-client.md": ("clients/cpp/include", "clients/cpp/examples"),
+    "Python": ("src/supvisors/client", "src/supvisors/wire", "examples"),
+    "Java": ("clients/java/src/main",),
+    "C++": ("clients/cpp/include", "clients/cpp/examples"),
 }
 
 
@@ -26,16 +26,18 @@ def section(page: str) -> str:
 
 def names(column: int) -> set[str]:
     """Return the identifiers in the code spans of one column, without call arguments."""
-    rows = [line.split("|")[1:-1] for line in section("event-port.md").splitlines() if "|" in line]
+    rows = [
+        line.split("|")[1:-1] for line in section("client-libraries.md").splitlines() if "|" in line
+    ]
     spans = [span for row in rows for span in re.findall(r"`([^`]+)`", row[column])]
     return {re.split(r"[(=]|\.py$", span)[0].split("::")[-1].split("/")[-1] for span in spans}
 
 
-@pytest.mark.parametrize(("column", "page"), list(enumerate(SOURCES, 1)))
+@pytest.mark.parametrize(("column", "client"), list(enumerate(SOURCES, 1)))
 def test_names_in_the_documented_api_table_exist_in_the_client_sources(
-    column: int, page: str
+    column: int, client: str
 ) -> None:
-    files = [file for folder in SOURCES[page] for file in sorted((ROOT / folder).rglob("*.*"))]
+    files = [file for folder in SOURCES[client] for file in sorted((ROOT / folder).rglob("*.*"))]
     text = "\n".join(
         f"{file.stem}\n{file.read_text('utf-8')}"
         for file in files

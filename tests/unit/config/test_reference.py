@@ -1,4 +1,4 @@
-"""The generated option references, docs/options.md and the end of docs/classic-options.md."""
+"""The generated option references, docs/options.md and the end of docs/classic-supvisors.md."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def test_the_committed_reference_is_current() -> None:
 
 def test_the_committed_reference_of_classic_options_is_current() -> None:
     is_current = option_reference.CLASSIC_TARGET.read_text() == option_reference.classic_source()
-    assert is_current, "docs/classic-options.md is out of date: run 'make fmt' to regenerate it"
+    assert is_current, "docs/classic-supvisors.md is out of date: run 'make fmt' to regenerate it"
 
 
 def test_the_reference_shows_every_option_with_its_real_default() -> None:

@@ -31,7 +31,7 @@ def rules_of(written: list[tuple[bool, str]]) -> ClusterRules:
 
 
 def reference_lookup(written: list[tuple[bool, str]], name: str) -> tuple[bool, str] | None:
-    """Return the matching program element, following docs/rules.md literally."""
+    """Return the matching program element, following docs/classic-supvisors.md literally."""
     if (False, name) in written:
         return False, name
     patterns = [text for is_pattern, text in written if is_pattern]

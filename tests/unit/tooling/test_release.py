@@ -27,7 +27,7 @@ def test_only_a_prerelease_is_classified_as_beta() -> None:
     assert ("Development Status :: 4 - Beta" in classifiers) == Version(__version__).is_prerelease
 
 
-@pytest.mark.parametrize("page", ["README.md", "CHANGELOG.md", "docs/java-client.md"])
+@pytest.mark.parametrize("page", ["README.md", "CHANGELOG.md", "docs/client-libraries.md"])
 def test_page_names_the_current_version(page: str) -> None:
     assert __version__ in (ROOT / page).read_text()
 

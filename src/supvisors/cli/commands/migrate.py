@@ -140,7 +140,7 @@ def _migrate_conf(file: str, *, as_json: bool) -> int:
         print(f"[{SECTION}]", *(f"{name} = {text}" for name, text in options.items()), sep="\n")
         for title, lines in (
             ("Remaining steps", steps),
-            ("Differences from classic Supvisors (docs/migrating.md has all)", DIFFERENCES),
+            ("Differences from classic Supvisors (docs/classic-supvisors.md has all)", DIFFERENCES),
         ):
             print(f"\n{title}:", *(f"- {line}" for line in lines), sep="\n", file=sys.stderr)
     return SUCCESS if settings is not None else FAILURE

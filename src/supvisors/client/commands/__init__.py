@@ -1,7 +1,7 @@
 """Sends Supvisors commands from Python, through supervisord or the HTTP server.
 
 Both transports return the same results and faults, and neither retries a call. This package does
-not require the `http` extra. See docs/python-client.md for an example.
+not require the `http` extra. See docs/client-libraries.md for an example.
 """
 
 from __future__ import annotations

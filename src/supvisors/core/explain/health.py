@@ -3,7 +3,7 @@
 The functions are pure and read only a `ClusterView`. Their cost grows with the number of
 applications, findings and starts in progress. Warnings of the cause "other" may differ between
 hosts, so they do not affect the health status, except for an HTTP server that does not answer.
-See docs/health-status.md.
+See docs/monitoring.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Grants hosts the permits that they need to run programs with `self_fence`.
 
-`supervision/runs/permit.py` ends them when the permit expires. See docs/self-fencing.md.
+`supervision/runs/permit.py` ends them when the permit expires. See docs/address-and-fencing.md.
 
 A renewal names a heartbeat of the host, and the permit counts from the sending of that heartbeat.
 The master sends it only after a majority of the voters has acknowledged its epoch since it received

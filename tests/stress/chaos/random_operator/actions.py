@@ -110,7 +110,7 @@ class Operator:
         if self._run_on(hosts, "supervisorctl update"):
             self._require_files_in_use(hosts if self.expected.is_calm else ())
         else:
-            # See "An interrupted `supervisorctl update`" in docs/known-issues.md.
+            # See "An interrupted `supervisorctl update`" in docs/guarantees.md.
             self.expected.may_stop(self.expected.named("all"))
 
     def supervisorctl_reload(self) -> None:
