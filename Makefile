@@ -49,7 +49,7 @@ check: lint  ## run lint and the fast tests, which start no supervisord (90 seco
 	@$(TEST) --suite main --logs build/test-logs/check --ignore tests/integration \
 	  --numprocesses $(CORES) $(ARGS)
 
-test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
+test: setup-main  ## run the fast tests and an end-to-end test of each component
 	@$(TEST) --suite main $(ARGS)
 
 test-all: setup  ## run both suites of tests (30 to 60 minutes), or some: ARGS="tests/integration -k reload"
