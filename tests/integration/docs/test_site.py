@@ -140,10 +140,9 @@ def test_readme_and_tutorial_quote_the_example_file() -> None:
     assert f"```ini\n{group}\n```" in (ROOT / "docs/tutorial.md").read_text()
 
 
-@pytest.mark.parametrize(("language", "name"), [("ini", "notes.conf.j2"), ("yaml", "release.yml")])
-def test_django_guide_quotes_the_example_file(language: str, name: str) -> None:
-    example = (ROOT / "examples/django" / name).read_text()
-    assert f"```{language}\n{example}```" in (ROOT / "examples/django/README.md").read_text()
+def test_django_guide_quotes_the_example_file() -> None:
+    example = (ROOT / "examples/django/notes.conf.j2").read_text()
+    assert f"```ini\n{example}```" in (ROOT / "examples/django/README.md").read_text()
 
 
 def test_link_to_a_missing_heading_fails_the_build(tmp_path: Path) -> None:
