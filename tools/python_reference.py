@@ -47,8 +47,8 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 def source() -> str:
     """Return the text of the page."""
     blocks = [HEAD.rstrip(), "## Events in a thread", "These are in `supvisors.client.subscriber`."]
-    for value in SupvisorsEventInterface, create_logger:
-        blocks += _entry(value.__name__, value)
+    blocks += _entry("SupvisorsEventInterface", SupvisorsEventInterface)
+    blocks += _entry("create_logger", create_logger)
 
     blocks += ["## Events with asyncio", "These are in `supvisors.client`."]
     for name in STREAM_NAMES:
@@ -60,8 +60,8 @@ def source() -> str:
             blocks += _entry(name, getattr(client, name))
 
     blocks += ["## Commands", "These are in `supvisors.client.commands`."]
-    for value in Commands, CommandFailed:
-        blocks += _entry(value.__name__, value)
+    blocks += _entry("Commands", Commands)
+    blocks += _entry("CommandFailed", CommandFailed)
 
     signatures = (f"- `{_signature(method)}`" for method in _public_methods(CommandMethods))
     blocks += [METHODS_HEAD.rstrip(), "\n".join(signatures)]
