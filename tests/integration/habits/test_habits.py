@@ -1,7 +1,7 @@
 """What works under plain Supervisor has the same result under `failover`.
 
 Each test runs against both, and expects one result. The intended differences are in
-`docs/deploy.md`, and `test_differences.py` covers those.
+`docs/behaviour.md`, and `test_differences.py` covers those.
 """
 
 from __future__ import annotations
