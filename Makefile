@@ -49,7 +49,7 @@ check: lint  ## run lint and the fast tests, which start no supervisord (90 seco
 	@$(TEST) --suite main --logs build/test-logs/check --ignore tests/integration \
 	  --numprocesses $(CORES) $(ARGS)
 
-test: setup-main  ## run the fast tests and an end-to-end test of each component (three minutes)
+test: setup-main  ## run the fast tests and an end-to-end test of each component
 	@$(TEST) --suite main $(ARGS)
 
 test-all: setup  ## run both suites of tests (30 to 60 minutes), or some: ARGS="tests/integration -k reload"
@@ -61,6 +61,7 @@ fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/python tools/api_reference.py
 	$(BIN)/python tools/command_reference.py
 	$(BIN)/python tools/option_reference.py
+	$(BIN)/python tools/python_reference.py
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
