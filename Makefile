@@ -29,7 +29,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-debian-python test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover thousand dist audit lock state-sample lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra record-durations test-debian-python test-supervisor-4.2 test-package drill drill-deploy drill-ansible smoke-conda coverage live-long soak fuzz fuzz-clients chaos chaos-operator model bench bench-failover bench-programs thousand dist audit lock state-sample lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -177,6 +177,9 @@ bench: $(DEV)  ## measure event latency, idle cost, health checks and the log vi
 bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare failovers (needs root; ten minutes)
 	@sh $(SETUP) failover
 	@$(BIN)/python -m bench.failover $(ARGS)
+
+bench-programs: $(DEV)  ## time every interface with 50 and 500 programs, beside plain Supervisor (needs Chromium; six minutes)
+	$(BIN)/python -m bench.programs $(ARGS)
 
 thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers: launches and failovers (seven minutes on a fast machine)
 	$(BIN)/python bench/thousand.py $(ARGS)

@@ -1,0 +1,1 @@
+"""Times every interface with many programs, beside plain Supervisor. See `make bench-programs`."""
