@@ -58,6 +58,7 @@ from supvisors.core.protocol.messages import (
     LargeCall,
     Location,
     PublishedEvent,
+    Receipt,
     Request,
     RosterEntry,
     TableFetch,
@@ -175,7 +176,7 @@ def samples() -> list[Any]:
             )
         ),
         CallEnvelope(Call("1", "renew", "", "", Vote(1, NAME, BOOT), BOOT, 2, 5)),
-        CallResultEnvelope(CallResult("1")),
+        CallResultEnvelope(CallResult("1", receipt=Receipt(1))),
         HistoryRequest(HistoryQuery(1, "alpha", BOOT, 0)),
         HistoryReply(EventHistory(1, NAME, ((BOOT, 1),), (event,))),
         RelayRequest(1, msgspec.Raw(b"{}")),

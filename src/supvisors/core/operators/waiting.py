@@ -9,7 +9,8 @@ from typing import Final, NamedTuple
 
 from supvisors.core.clock import Clock
 from supvisors.core.cluster.leadership import Leadership
-from supvisors.core.protocol.messages import CallResult
+from supvisors.core.protocol.limits import NUMBER_MAX
+from supvisors.core.protocol.messages import CallResult, Receipt
 
 #: How long an operator is kept waiting, and how long if there is no master all that time.
 LIMIT_S: Final = 600.0
@@ -29,13 +30,30 @@ class Reply(NamedTuple):
 
     def encode(self, call_id: str) -> CallResult:
         """Return the response to the call that has carried the command."""
-        result = "" if self.outcome.fault else f"{self.timestamp} {self.outcome.result}".rstrip()
-        return replace(self.outcome, call_id=call_id, result=result)
+        if self.outcome.fault:
+            return replace(self.outcome, call_id=call_id)
+
+        receipt = Receipt(self.timestamp, self.outcome.result)
+        return CallResult(call_id, result=_text_for_b3(receipt), receipt=receipt)
 
     @classmethod
     def decode(cls, response: CallResult) -> Reply:
-        number, _, result = response.result.partition(" ")
-        return cls(replace(response, result=result), int(number) if number.isdecimal() else 0)
+        receipt = response.receipt or _receipt_from_b3(response.result)
+        return cls(replace(response, result=receipt.result, receipt=None), receipt.timestamp)
+
+
+# 3.0.0b3 knows no `Receipt`, and has its values in `result`. Delete both functions when the bus
+# version rises above 6.
+
+
+def _text_for_b3(receipt: Receipt) -> str:
+    return f"{receipt.timestamp} {receipt.result}".rstrip()
+
+
+def _receipt_from_b3(text: str) -> Receipt:
+    number, _, result = text.partition(" ")
+    is_valid = number.isdecimal() and len(number) <= len(str(NUMBER_MAX))
+    return Receipt(int(number) if is_valid else 0, result)
 
 
 class Wait(ABC):

@@ -751,6 +751,19 @@ class Call:
 
 
 @immutable
+class Receipt:
+    """The master's confirmation that it has executed an operator's command.
+
+    Attributes:
+        timestamp: of the records that the command has written, or 0 if there are none.
+        result: the value for the operator, such as the process that the master has chosen.
+    """
+
+    timestamp: Count
+    result: str = ""
+
+
+@immutable
 class CallResult:
     """The outcome of a call.
 
@@ -763,6 +776,7 @@ class CallResult:
         before, after: a long result is sent in parts. These are the numbers of characters before
             and after this part.
         confirmed_ago_ms: for `confirm`, how long the voter has not confirmed an earlier master.
+        receipt: for a `request` that has succeeded.
     """
 
     call_id: Name
@@ -774,3 +788,4 @@ class CallResult:
     before: int = 0
     after: int = 0
     confirmed_ago_ms: Count = 0
+    receipt: Receipt | None = None

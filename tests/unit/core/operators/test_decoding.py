@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from supvisors.bus.codec import VERSION, CallResultEnvelope, Codec, PeerMessageError
 from supvisors.core.operators.commands.directors import Promote
 from supvisors.core.operators.commands.programs import StartPrograms
 from supvisors.core.operators.decoding import COMMANDS, decode_command
@@ -59,8 +60,37 @@ def test_malformed_command_is_rejected(value: object) -> None:
         decode_command(Request, value)
 
 
-@pytest.mark.parametrize(("result", "sent"), [("", "17"), ("shop:web", "17 shop:web")])
-def test_reply_has_its_released_form(result: str, sent: str) -> None:
+def over_the_bus(**fields: object) -> CallResult:
+    """Decode the response to a call from its keys."""
+    body = {"kind": "outcome", "answer": {"call_id": "7", **fields}}
+    envelope = Codec().decode(msgspec.json.encode({"v": VERSION, "since": VERSION, "body": body}))
+    assert isinstance(envelope, CallResultEnvelope)
+    return envelope.answer
+
+
+@pytest.mark.parametrize(("result", "released"), [("", "17"), ("shop:web", "17 shop:web")])
+def test_reply_is_a_struct_and_also_has_its_released_form(result: str, released: str) -> None:
     reply = Reply(CallResult("7", result=result), 17)
-    assert reply.encode("7") == CallResult("7", result=sent)
-    assert Reply.decode(reply.encode("7")) == reply
+    sent = msgspec.to_builtins(reply.encode("7"))
+    assert sent["receipt"] == {"timestamp": 17, "result": result}
+    assert sent["result"] == released
+
+    assert Reply.decode(over_the_bus(**sent)) == reply
+    assert Reply.decode(over_the_bus(receipt=sent["receipt"], result="any text")) == reply
+    assert Reply.decode(over_the_bus(result=released)) == reply
+
+
+def test_rejection_has_no_receipt() -> None:
+    rejection = Reply(CallResult("7", "BAD_NAME", "no such host"))
+    assert rejection.encode("7") == rejection.outcome
+    assert Reply.decode(rejection.outcome) == rejection
+
+
+def test_receipt_with_an_invalid_timestamp_is_rejected() -> None:
+    with pytest.raises(PeerMessageError):
+        over_the_bus(receipt={"timestamp": -1})
+
+
+@pytest.mark.parametrize("number", ["x", "9" * 5000], ids=["letter", "too long for int"])
+def test_released_reply_without_a_valid_timestamp_has_none(number: str) -> None:
+    assert Reply.decode(over_the_bus(result=number)).timestamp == 0
