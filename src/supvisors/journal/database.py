@@ -67,6 +67,9 @@ _SCHEMA: Final = (
     "WITHOUT ROWID",
     "CREATE TABLE IF NOT EXISTS happening (t INTEGER NOT NULL, kind TEXT NOT NULL, "
     "who TEXT NOT NULL, what TEXT NOT NULL, why TEXT NOT NULL)",
+    # Further columns for the entries of commands. 3.0.0b3 could not write to a wider table.
+    "CREATE TABLE IF NOT EXISTS command (t INTEGER NOT NULL, kind TEXT NOT NULL, "
+    "who TEXT NOT NULL, id TEXT NOT NULL, targets TEXT NOT NULL, UNIQUE (t, kind, who))",
     "CREATE TABLE IF NOT EXISTS crash (t INTEGER NOT NULL, who TEXT NOT NULL, why TEXT NOT NULL, "
     "address TEXT NOT NULL, count INTEGER NOT NULL, first INTEGER NOT NULL, "
     "UNIQUE (who, address, first))",
@@ -178,22 +181,13 @@ class Database(JournalReader):
 
     def add_history(self, history: Sequence[HistoryEntry]) -> None:
         """Append history entries, and delete the oldest beyond `HISTORY_ENTRIES_MAX`."""
-        crashes = [entry for entry in history if entry.kind == CRASH_KIND]
+        crashes = [_CRASH_ROW(entry) for entry in history if entry.kind == CRASH_KIND]
         history = [entry for entry in history if entry.kind != CRASH_KIND]
+        commands = [(*e.row()[:3], e.command, e.targets) for e in history if e.command]
         with as_corruption(), self._transaction():
-            for chunk in _chunks(crashes):
-                values = ",".join(["(?,?,?,?,?,?)"] * len(chunk))
-                parameters = list(chain.from_iterable(map(_CRASH_ROW, chunk)))
-                self._db.execute(f"REPLACE INTO crash VALUES {values}", parameters)
-                self._db.execute(
-                    "DELETE FROM crash WHERE rowid <= "
-                    "(SELECT rowid FROM crash ORDER BY rowid DESC LIMIT ?, 1)",
-                    (HISTORY_ENTRIES_MAX,),
-                )
-            for chunk in _chunks(history):
-                values = ",".join(["(?,?,?,?,?)"] * len(chunk))
-                parameters = list(chain.from_iterable(map(HistoryEntry.row, chunk)))
-                self._db.execute(f"INSERT INTO happening VALUES {values}", parameters)
+            self._put_newest("crash", crashes)
+            self._put_newest("command", commands)
+            self._put("happening", [entry.row() for entry in history])
             for is_process in {entry.kind == PROCESS_KIND for entry in history}:
                 self._db.execute(
                     "DELETE FROM happening WHERE (kind GLOB ?1) = ?2 AND rowid <= (SELECT rowid "
@@ -225,8 +219,8 @@ class Database(JournalReader):
             bound = self.first_since(oldest_ms)
             if self._used_bytes() > bytes_max:
                 bound = max(bound, first + int((last - first + 1) * TRIM_FRACTION) + 1)
-            self._db.execute("DELETE FROM happening WHERE t < ?", (oldest_ms,))
-            self._db.execute("DELETE FROM crash WHERE t < ?", (oldest_ms,))
+            for table in ("happening", "command", "crash"):
+                self._db.execute(f"DELETE FROM {table} WHERE t < ?", (oldest_ms,))
             # Keep the last row, because it records the highest sequence number.
             bound = min(bound, last)
             if bound <= first:
@@ -239,6 +233,23 @@ class Database(JournalReader):
             return int(deleted_count)
 
     # --- helpers ---------------------------------------------------------------------------
+
+    def _put(self, table: str, rows: Sequence[tuple[object, ...]]) -> None:
+        """Add rows to a table. They replace those with the same unique columns."""
+        for chunk in _chunks(rows):
+            values = ",".join([f"({','.join('?' * len(chunk[0]))})"] * len(chunk))
+            parameters = list(chain.from_iterable(chunk))
+            self._db.execute(f"REPLACE INTO {table} VALUES {values}", parameters)
+
+    def _put_newest(self, table: str, rows: Sequence[tuple[object, ...]]) -> None:
+        """Add rows to a table, and delete its oldest beyond `HISTORY_ENTRIES_MAX`."""
+        if rows:
+            self._put(table, rows)
+            self._db.execute(
+                f"DELETE FROM {table} WHERE rowid <= "
+                f"(SELECT rowid FROM {table} ORDER BY rowid DESC LIMIT ?, 1)",
+                (HISTORY_ENTRIES_MAX,),
+            )
 
     def _update_watermarks(self, highest: Iterable[tuple[str, str, int, int]]) -> None:
         for values in highest:

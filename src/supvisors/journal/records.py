@@ -61,6 +61,8 @@ class HistoryEntry(NamedTuple):
         code: what happened, such as `host_lost`.
         crashes: for the kind `crash`, their number. `why` describes the first one.
         address, first_ms, state, cause: as in the API's `HistoryEntryBody`.
+        command: for an intent or a plan of an operator's command, the ID of that command.
+        targets: the processes or applications to which that entry applies, separated by spaces.
     """
 
     t_ms: int
@@ -75,6 +77,8 @@ class HistoryEntry(NamedTuple):
     first_ms: int = 0
     state: str = ""
     cause: str = ""
+    command: str = ""
+    targets: str = ""
 
     @staticmethod
     def of_crashes(
@@ -87,12 +91,20 @@ class HistoryEntry(NamedTuple):
         )
 
     @staticmethod
-    def from_row(t_ms: int, stored_kind: str, who: str, what: str, why: str) -> HistoryEntry:
-        """Return the entry for a row of the history table."""
+    def from_row(
+        t_ms: int,
+        stored_kind: str,
+        who: str,
+        what: str,
+        why: str,
+        command: str = "",
+        targets: str = "",
+    ) -> HistoryEntry:
+        """Return the entry for a row of the history table, and the ID and targets of a command."""
         parts = stored_kind.removesuffix(FAILURE_MARK).split("/", 5)
         kind, code, state, cause, first_ms, address = parts
-        entry = HistoryEntry(t_ms, kind, who, what, why, stored_kind.endswith(FAILURE_MARK), code)
-        return entry._replace(address=address, first_ms=int(first_ms), state=state, cause=cause)
+        details = stored_kind.endswith(FAILURE_MARK), code, address, 0, int(first_ms), state, cause
+        return HistoryEntry(t_ms, kind, who, what, why, *details, command, targets)
 
     def row(self) -> tuple[int, str, str, str, str]:
         """Return the values for the columns of the history table."""
@@ -309,10 +321,12 @@ class JournalReader:
         """Return the latest entries of the history and then the crashes, each the oldest first."""
         with as_corruption():
             rows = self._db.execute(
-                "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
+                "SELECT t, kind, who, what, why, coalesce(id, ''), coalesce(targets, '') "
+                "FROM happening LEFT JOIN command USING (t, kind, who) "
+                "ORDER BY happening.rowid DESC LIMIT ?",
                 (2 * HISTORY_ENTRIES_MAX,),
             ).fetchall()
-            checked = convert(rows[::-1], list[tuple[int, str, str, str, str]])
+            checked = convert(rows[::-1], list[tuple[int, str, str, str, str, str, str]])
             entries = [HistoryEntry.from_row(*row) for row in checked]
             rows = self._db.execute("SELECT * FROM crash ORDER BY rowid").fetchall()
             crashes = convert(rows, list[tuple[int, str, str, str, int, int]])

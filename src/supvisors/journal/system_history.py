@@ -120,7 +120,6 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     ),
     "lease_released": _Template("master", "", "this host released the master lease", "{why}"),
     # `by` is the host that reported the state, not the host on which the process runs.
-    # `why` must equal the reason of the command's plan and events, which incidents are grouped by.
     "intent_received": _Template("operator", "{name}", "{wanted}, reported by {by}", "{why}"),
     "command_overridden": _Template(
         "operator", "{name}", "'{command}' has no effect", "overridden by the later '{by}'"
@@ -202,6 +201,7 @@ class SystemHistory:
             facts["wanted"] = _PROCESS_RELEASED if is_process else _HOST_UNDRAINED
         if log_entry.code == "master_changed" and facts.get("master") is None:
             template = _NO_MASTER
+        targets = str(facts.get("targets") or "")
         entry = HistoryEntry(
             wall_clock_ms(),
             template.kind,
@@ -214,6 +214,8 @@ class SystemHistory:
             first_ms=int(facts.get("first_ms") or 0),
             state=str(state),
             cause=str(facts.get("cause") or ""),
+            command=str(facts.get("command_id") or "")[:LENGTH_MAX],
+            targets=targets if len(targets) <= LENGTH_MAX else "",
         )
         if _is_from_state(entry):
             self._append_once(entry)

@@ -13,6 +13,8 @@ from supvisors.core.protocol.outputs import LogEntry, LogValue, Publish
 from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 from supvisors.journal import HISTORY_ENTRIES_MAX, HistoryEntry
 from supvisors.journal.system_history import REPEAT_GAP_MS, REPEATS_MAX, TEMPLATES, SystemHistory
+from tests.support.core.managed import ManagedCluster, ranks
+from tests.support.core.stage import of
 from tests.support.journal.harness import JournalHarness
 
 
@@ -114,6 +116,30 @@ def test_acquiring_the_lease_is_not_reported_as_a_missing_master() -> None:
     history.add(note("lease_acquired", token=7))
     (entry,) = history.since(0)
     assert ("lease" in entry.what, entry.is_failure) == (True, False)
+
+
+def test_the_entries_of_a_command_keep_its_id_and_targets_after_a_restart(tmp_path: Path) -> None:
+    cluster = ManagedCluster(ranks(db=1, web=1))
+    cluster.execute_all()
+    cluster.forget()
+    for action, name in (("stop_process", "shop:db"), ("restart_application", "shop")):
+        cluster.ask_master(action, name)
+        cluster.execute_all()
+
+    harness = JournalHarness(tmp_path)
+    history = SystemHistory(harness.journal)
+    for each in of(LogEntry, cluster.outputs):
+        history.add(each)
+    harness.close()
+    harness = JournalHarness(tmp_path)
+    stored = SystemHistory(harness.journal).since(0)
+    harness.close()
+
+    assert stored == history.since(0)
+    stop = [(each.code, each.targets) for each in stored if each.command == stored[0].command]
+    assert stop == [(code, "shop:db") for code in ("intent_received", "plan_began", "plan_ended")]
+    assert (stored[-1].code, stored[-1].targets) == ("plan_ended", "shop")
+    assert len({each.command for each in stored}) == 2
 
 
 def test_history_survives_an_agent_restart(tmp_path: Path) -> None:

@@ -6,12 +6,14 @@ import cProfile
 import math
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 import pytest
 
 from supvisors.domain.model import ProcessEvent, ProcessState
 from supvisors.journal.incidents import Entry, find_incidents
+from supvisors.journal.records import HistoryEntry
 from supvisors.wire.dialect2 import RecordMessage
 
 
@@ -40,7 +42,16 @@ def outage(began_s: int, ended_s: float) -> Entry:
 
 def intent(at_s: float, name: str, state: str) -> Entry:
     why = f"an operator {state} {name}"
-    return entry(at_s, "operator", name, code="intent_received", state=state, why=why)
+    fields = {"state": state, "why": why, "command": f"{state} {name}", "targets": (name,)}
+    return entry(at_s, "operator", name, code="intent_received", **fields)
+
+
+def plan(began_s: float, ended_s: float, command: str, name: str, why: str = "") -> list[Entry]:
+    fields = {"cause": "operator", "why": why or command, "command": command, "targets": (name,)}
+    return [
+        entry(began_s, "plan", name, code="plan_began", **fields),
+        entry(ended_s, "plan", name, code="plan_ended", **fields),
+    ]
 
 
 def crashes(first_s: int, last_s: int, count: int) -> Entry:
@@ -139,11 +150,78 @@ def test_a_command_is_one_incident_with_its_request_plan_and_events() -> None:
     assert story(
         entry(10, "operator", "eve", code="command_received", why="request #7"),
         intent(10, "shop:db", "stopped"),
-        entry(10, "plan", "shop:db", code="plan_began", cause="operator", why=why),
+        plan(10, 11, "stopped shop:db", "shop:db", why)[0],
         event(11, "STOPPED", "beta", "operator", why=why),
         intent(11.5, "shop:*", "paused"),
         is_down=True,
     ) == [f"{why}; shop is down now", "an operator paused shop:*"]
+
+
+def members(*entries: Entry) -> list[list[Entry]]:
+    found = find_incidents(entries, local_host="alpha", down_now=[], complete_ms=0)
+    return [list(each.entries) for each in found]
+
+
+def test_the_wording_of_its_entries_does_not_split_a_command() -> None:
+    stop = [
+        intent(10, "shop:db", "stopped"),
+        *plan(10, 10.2, "stopped shop:db", "shop:db", "in other words"),
+    ]
+    stopped = event(10.1, "STOPPED", "beta", "operator", why="as another version says")
+    assert members(*stop, stopped) == [[*stop[:2], stopped, stop[2]]]
+
+
+def test_commands_with_the_same_wording_stay_apart() -> None:
+    first = plan(10, 10.2, "restart alpha#1", "shop:db", "an operator restarted shop:db")
+    second = plan(10.4, 10.6, "restart alpha#2", "shop:db", "an operator restarted shop:db")
+    early, late = (event(at_s, "RUNNING", "beta", "operator") for at_s in (10.1, 10.5))
+    assert members(*first, *second, early, late) == [
+        [first[0], early, first[1]],
+        [second[0], late, second[1]],
+    ]
+
+
+def test_overlapping_commands_in_one_application_keep_their_own_events() -> None:
+    assert story(
+        *plan(10, 14, "moved db", "shop:db"),
+        *plan(11, 15, "moved web", "shop:web"),
+        intent(12, "shop", "paused"),
+        event(13, "RUNNING", "gamma", "operator", "beta"),
+        event(14, "RUNNING", "delta", "operator", "beta", who="shop:web"),
+    ) == [
+        "moved db; shop:db moved to gamma",
+        "moved web; shop:web moved to delta",
+        "an operator paused shop",
+    ]
+
+
+def test_an_event_that_overtakes_its_command_does_not_go_to_the_previous_one() -> None:
+    assert story(
+        *plan(7, 8, "restarted db", "shop:db"),
+        event(9.9, "RUNNING", "gamma", "operator", "beta"),
+        *plan(10, 10.1, "moved db", "shop:db"),
+    ) == ["restarted db", "moved db; shop:db moved to gamma"]
+
+
+def test_a_command_does_not_explain_the_stop_of_another_process() -> None:
+    other = event(11, "STOPPED", "beta", "operator", who="shop:web")
+    assert story(*plan(10, 12, "stopped db", "shop:db"), other) == [
+        "stopped db",
+        "shop:web stopped on beta",
+    ]
+
+
+def test_the_commands_that_3_0_0b3_has_stored_are_still_told_apart() -> None:
+    def stored(at_s: int, code: str, why: str) -> Entry:
+        kind = f"plan/{code}//operator/0/"
+        return Entry.of_history(HistoryEntry.from_row(1000 * at_s, kind, "shop:db", "", why))
+
+    assert story(
+        stored(10, "plan_began", "an operator moved shop:db"),
+        event(11, "RUNNING", "gamma", "operator", "beta"),
+        stored(11, "plan_ended", "an operator moved shop:db"),
+        stored(12, "plan_began", "an operator restarted shop:db"),
+    ) == ["an operator moved shop:db; shop:db moved to gamma", "an operator restarted shop:db"]
 
 
 def test_the_return_of_a_host_ends_its_incident() -> None:
@@ -284,7 +362,13 @@ def shared_outage(count: int) -> list[Entry]:
     return [*losses, outage(10, 12)]
 
 
-@pytest.mark.parametrize("make", [shared_outage, crash_loop])
+def script(count: int) -> list[Entry]:
+    plans = (plan(at / 10, at / 10, f"restart {at}", "shop:db") for at in range(count))
+    events = (event(at / 10, "RUNNING", "beta", "operator") for at in range(count))
+    return [*chain.from_iterable(plans), *events]
+
+
+@pytest.mark.parametrize("make", [shared_outage, crash_loop, script])
 def test_the_work_grows_linearly_with_the_entries(make: Callable[[int], list[Entry]]) -> None:
     def calls(count: int) -> int:
         entries = make(count)
@@ -320,8 +404,8 @@ def test_a_restarted_process_does_not_count_as_moved_when_its_application_moves_
 
 
 def test_a_move_is_listed_although_its_crash_has_not_been_reported() -> None:
-    plan = entry(10, "plan", "shop", code="plan_began", cause="recovery", why="it leaves beta")
-    assert story(plan) == ["shop was affected by a failure (it leaves beta)"]
+    began = entry(10, "plan", "shop", code="plan_began", cause="recovery", why="it leaves beta")
+    assert story(began) == ["shop was affected by a failure (it leaves beta)"]
 
 
 def test_a_drain_whose_first_target_fails_has_its_last_host_and_its_whole_outage() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from supvisors.core.protocol.records import Cause, CauseKind
@@ -82,6 +82,16 @@ def process_cause(cause: Cause, name: str = "", started_on: str = "") -> Process
 def log_facts(cause: Cause, name: str = "") -> tuple[tuple[str, str | None], ...]:
     """Return the fields of a log entry that describe a cause."""
     return ("why", describe(cause, name)), ("details", details(cause) or None)
+
+
+def command_facts(cause: Cause, targets: Iterable[str]) -> tuple[tuple[str, str], ...]:
+    """Return the fields by which the history finds the entries and the events of one command."""
+    command_id = f"{cause.kind.value} {cause.request or cause.subject}"
+
+    # `supervisorctl restart` arrives as a stop and a start.
+    if cause.kind in (CauseKind.MANUAL_START, CauseKind.MANUAL_STOP):
+        command_id = "supervisorctl"
+    return ("command_id", command_id), ("targets", " ".join(sorted(targets)))
 
 
 def failure_code(outcome: SlotOutcome) -> CauseCode:

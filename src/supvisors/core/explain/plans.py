@@ -21,6 +21,7 @@ from supvisors.core.reconciler.model import (
     State,
 )
 from supvisors.core.view import PlanStatus, replica_name
+from supvisors.domain.runs import CauseCode
 
 #: The history names at most this many processes of a plan.
 NAMES_MAX: Final = 5
@@ -37,6 +38,7 @@ class _Plan:
 
     Attributes:
         application: the one that it starts or stops as a whole, otherwise ''.
+        targets: that application, or else all processes that it has had.
         who: its name in the history; '' until its beginning has been logged.
         action: "start" or "stop", for the slot that changed last.
         failure: why the first slot that failed did so.
@@ -48,6 +50,7 @@ class _Plan:
     cause: Cause
     application: str
     slots: dict[Key, SlotOutcome] = field(default_factory=dict)
+    targets: set[str] = field(default_factory=set)
     who: str = ""
     action: str = ""
     failure: str = ""
@@ -106,6 +109,7 @@ class Plans:
         if previous is not None and previous is not plan:
             previous.is_continued = True
         plan.slots[slot.key] = outcome
+        plan.targets.add(plan.application or slot.namespec)
         plan.action = _action_of([outcome])
         self._plan_of[slot.key] = plan
         self._changed[plan] = None
@@ -175,7 +179,10 @@ class Plans:
             ("text", text),
         )
         origin = ("address", plan.cause.address), ("cause", published.code)
-        self._outbox.note(reason, *facts, level="debug", code=code, unlogged=origin)
+        command: tuple[tuple[str, str], ...] = ()
+        if published.code is CauseCode.OPERATOR:
+            command = cause_texts.command_facts(plan.cause, plan.targets)
+        self._outbox.note(reason, *facts, level="debug", code=code, unlogged=origin + command)
 
     def statuses(self, describe_entry: Callable[[str], str]) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, grouped by command or event, sorted by ID.

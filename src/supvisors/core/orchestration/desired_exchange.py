@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, confirms_off, overridden
-from supvisors.core.explain.cause_texts import describe, log_facts
+from supvisors.core.explain.cause_texts import command_facts, describe, log_facts
 from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.protocol.messages import Call, CallResult, Location
 from supvisors.core.protocol.records import (
@@ -211,6 +211,7 @@ class DesiredExchange:
             ("by", cause.request.partition("#")[0] or cause.address),
             level="debug",
             code="intent_received",
+            unlogged=command_facts(cause, [after.name]),
         )
 
     def _send_to_members(self, records: Iterable[DesiredState]) -> None:

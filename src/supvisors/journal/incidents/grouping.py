@@ -17,6 +17,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from supvisors.domain.model import CauseCode, application_of
+from supvisors.journal.incidents.commands import CommandIndex
 from supvisors.journal.incidents.model import (
     EARLY_MS,
     SETTLING_MS,
@@ -96,8 +97,9 @@ class Grouping:
         self.suspects: dict[str, Incident] = {}
         #: By kind and subject, the oldest first. The subject of crashes is a process and its host.
         self._by_subject = defaultdict[tuple[Kind, str], list[Incident]](list)
-        #: By application and title, which the events of a command have as their reason.
-        self._commands = defaultdict[tuple[str, str], list[Incident]](list)
+        #: By application and command ID, the latest incident.
+        self._commands: dict[tuple[str, str], Incident] = {}
+        self._command_index = CommandIndex()
         #: By application, when an incident ended one of its processes.
         self._stops = defaultdict[str, list[_Moment]](list)
         #: By process and host, the host failure or command after which it has not run again.
@@ -211,22 +213,24 @@ class Grouping:
 
     def _command(self, entry: Entry) -> Incident | None:
         """Return the incident of an operator's intent or plan. One command may have several."""
-        commands = self._by_subject[Kind.COMMAND, entry.application]
-        title = entry.why
+        key = entry.application, entry.command
+        command = self._commands.get(key)
 
-        # A plan has ended or failed.
-        if entry.code not in ("intent_received", "plan_began"):
-            commands = self._commands[entry.application, title] or commands
+        if entry.code in ("intent_received", "plan_began"):
+            if command is None or command.ended_ms < entry.date_ms:
+                command = self._begin(Kind.COMMAND, entry.application, entry.why, entry)
+                self._commands[key] = command
+            command.ended_ms = entry.date_ms + SETTLING_MS
+        else:
+            # A plan has ended or failed. For a failure, 3.0.0b3 has not stored its command.
+            commands = self._by_subject[Kind.COMMAND, entry.application]
             if not commands:
                 return None
-            commands[-1].ended_ms = entry.date_ms + SOON_MS
-            return commands[-1]
+            command = command or commands[-1]
+            command.ended_ms = entry.date_ms + SOON_MS
 
-        if not commands or commands[-1].title != title or commands[-1].ended_ms < entry.date_ms:
-            command = self._begin(Kind.COMMAND, entry.application, title, entry)
-            self._commands[entry.application, title].append(command)
-        commands[-1].ended_ms = entry.date_ms + SETTLING_MS
-        return commands[-1]
+        self._command_index.add(command, entry)
+        return command
 
     # --- pass 2: entries that name their cause ---------------------------------------------
 
@@ -256,18 +260,7 @@ class Grouping:
             return self._ongoing(Kind.UPDATE, "", entry)
         if incident := self._ongoing(_KIND_OF_CAUSE.get(entry.cause), host, entry):
             return incident
-        if entry.cause != CauseCode.OPERATOR:
-            return None
-
-        # A script gives several commands within a second, so the time alone is not enough.
-        # An event has no request ID, so its reason serves as an opaque key.
-        commands = self._commands[entry.application, entry.why]
-        if command := _in_progress(commands, entry):
-            return command
-
-        command = self._ongoing(Kind.COMMAND, entry.application, entry)
-        names = entry.who, entry.application, f"{entry.application}:*"
-        return command if command and command.opening.who in names else None
+        return self._command_index.cause_of(entry) if entry.cause == CauseCode.OPERATOR else None
 
     def _crash_of(self, event: Entry) -> Incident | None:
         """Return the incident of a crash, or of the automatic restart that follows a crash."""

@@ -47,6 +47,8 @@ class Entry:
     count: int = 1
     first_ms: int = 0
     is_failure: bool = False
+    command: str = ""
+    targets: tuple[str, ...] = ()
     id: str = ""
 
     @classmethod
@@ -71,6 +73,9 @@ class Entry:
             count=entry.crashes or 1,
             first_ms=entry.first_ms,
             is_failure=entry.is_failure,
+            # 3.0.0b3 has stored no ID, so only the reason tells its commands apart.
+            command=entry.command or entry.why,
+            targets=tuple(entry.targets.split()),
             id=entry_id,
         )
 
