@@ -31,7 +31,6 @@ from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.methods import CommandMethods
 from supvisors.client.server_url import is_url
-from supvisors.client.shell_command import shell_command
 from supvisors.text.expansion import expand
 from supvisors.text.plain_text import in_xml
 
@@ -363,6 +362,8 @@ def unreachable(error: OSError, server: Server) -> CommandError:
     problem = f"cannot connect to supervisord at {server.url} ({why})"
     if not server.file:
         return CommandError(problem, "check the URL, and that supervisord is running there")
+    from supvisors.client.shell_command import shell_command  # only errors need it
+
     start = shell_command("supervisord", "-c", server.file)
     hint = f"start its service, or run '{start}' if it has none"
     return CommandError(problem, hint)

@@ -1,8 +1,13 @@
-"""Lists of names in messages, which must stay short in a cluster of any size."""
+"""Lists of names in messages, which must stay short in a cluster of any size.
+
+`supvisors status` imports this module, and no other one of `domain/`, to start quickly.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Final
 
 
 def abridged(names: Sequence[str], shown: int) -> list[str]:
@@ -23,6 +28,26 @@ def first_names(names: Sequence[str], shown: int) -> str:
     return in_words(abridged(names, shown)) if len(names) > shown else ", ".join(names)
 
 
-def names_are(names: Sequence[str]) -> str:
-    """Return "alpha is" or "alpha, beta are"."""
-    return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
+def listed(names: Iterable[str], conjunction: str = "and", *, shown: int = 3) -> str:
+    """Return distinct names as in "alpha, beta and gamma", which is short for any number."""
+    distinct = list(dict.fromkeys(names))
+
+    # "1 more" is no shorter than the last name.
+    is_long = len(distinct) > shown + 1
+    return in_words(abridged(distinct, shown) if is_long else distinct, conjunction)
+
+
+def with_verb(
+    names: Iterable[str],
+    singular: str = "is",
+    plural: str = "are",
+    *,
+    join: Callable[[list[str]], str] = listed,
+) -> str:
+    """Return distinct names followed by the form of a verb that fits their number."""
+    distinct = list(dict.fromkeys(names))
+    return f"{join(distinct)} {singular if len(distinct) == 1 else plural}"
+
+
+#: Repeats all names of a command, as in "alpha, beta are".
+names_are: Final = partial(with_verb, join=", ".join)

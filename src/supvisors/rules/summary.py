@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
+from functools import partial
 from typing import Final, Protocol
 
-from supvisors.domain.name_lists import abridged, in_words
+from supvisors.domain.name_lists import listed, with_verb
 from supvisors.domain.permits import Fencing
 from supvisors.domain.rules import ApplicationRule, ProcessRule
 from supvisors.domain.runs import FENCE_MARGIN, ProgramKind, StartMode
@@ -14,6 +15,7 @@ from supvisors.domain.sections import StartModes
 
 #: A sentence names at most this many programs.
 NAMES_MAX: Final = 6
+_listed: Final = partial(listed, shown=NAMES_MAX - 1)
 
 
 class _Rules(Protocol):
@@ -192,11 +194,5 @@ def _describe_colocated(
 
     # If an application's only program fails, none of its programs works, so it does move.
     if optional and len(programs) > 1:
-        is_or_are = "is" if len(optional) == 1 else "are"
-        text += f" {_listed(optional, 'and')} {is_or_are} restarted in place."
+        text += f" {with_verb(optional, join=_listed)} restarted in place."
     return text
-
-
-def _listed(names: Sequence[str], conjunction: str) -> str:
-    shown = abridged(names, NAMES_MAX - 1) if len(names) > NAMES_MAX else names
-    return in_words(shown, conjunction)

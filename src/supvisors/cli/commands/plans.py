@@ -11,9 +11,9 @@ from rich.text import Text
 
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.show.causes import plan_cause
-from supvisors.cli.show.phrases import listed
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.name_lists import listed
 from supvisors.text.plain_text import printable
 
 if TYPE_CHECKING:

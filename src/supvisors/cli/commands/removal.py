@@ -17,6 +17,7 @@ from supvisors.cli.show.streaming import as_duration
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.name_lists import names_are
 
 
 def remove_hosts(
@@ -119,7 +120,6 @@ def _print_hosts(hosts: Sequence[RemovalBody]) -> None:
 def _summary(names: Sequence[str], *, dry_run: bool) -> str:
     if not names:
         return "there is no dead host to remove"
-    auxiliary = "was" if len(names) == 1 else "were"
     if dry_run:
-        auxiliary = "would be"
-    return f"{', '.join(names)} {auxiliary} removed from the cluster"
+        return f"{', '.join(names)} would be removed from the cluster"
+    return f"{names_are(names, 'was', 'were')} removed from the cluster"

@@ -33,6 +33,7 @@ from supvisors.cli.setup.conf_option import conf_option
 from supvisors.cli.show.causes import (
     OWN_GROUPS,
     CauseWarning,
+    ago,
     headline,
     warning_lines,
     warnings_by_cause,
@@ -47,7 +48,6 @@ from supvisors.cli.show.health import (
     ready_text,
     suspended_text,
 )
-from supvisors.cli.show.phrases import ago
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient

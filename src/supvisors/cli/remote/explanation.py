@@ -8,10 +8,11 @@ from typing import Final
 from supvisors.api.results import ClusterProblemBody, ProcessBody, ProcessReasonBody, SlotBody
 from supvisors.cli.remote.names import namespec_of
 from supvisors.cli.show import causes
+from supvisors.cli.show.causes import ago
 from supvisors.cli.show.health import others_text, ready_text
-from supvisors.cli.show.phrases import ago, listed, with_verb
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.name_lists import listed, with_verb
 
 #: The output explains at most this many processes, warnings, jobs and failing hosts each.
 LINES_MAX: Final = 2
@@ -85,7 +86,7 @@ class Explanation:
         where = f" on {listed(self._hosts)}" if self._hosts else ""
         if not self._is_application:
             states = listed((each["statename"] for each in self._processes.values()), "or")
-            return f"{with_verb(self._processes, 'is', 'are')} {states}{where}"
+            return f"{with_verb(self._processes)} {states}{where}"
 
         if self._health == "Down":
             return f"{self._name} is down"

@@ -16,10 +16,10 @@ from typing import Final, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.show.phrases import listed
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.name_lists import listed
 from supvisors.text.plain_text import printable, printable_lines
 
 #: How often the plans are polled.

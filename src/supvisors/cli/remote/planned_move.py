@@ -10,11 +10,12 @@ from typing import Final
 
 from supvisors.api.results import DryRunBody
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.show.phrases import application_of, listed
+from supvisors.cli.show.causes import application_of
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.domain.name_lists import listed
 from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.text.plain_text import printable
 

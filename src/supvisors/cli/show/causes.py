@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from supvisors.cli.remote.names import namespec_of
-from supvisors.cli.show.phrases import ago, application_of, listed, with_verb
+from supvisors.domain.name_lists import listed, with_verb
 
 if TYPE_CHECKING:
     from supvisors.api.results import (
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
+#: The units for showing an age: the minimum age in seconds, the seconds per unit, and the name.
+_AGE_UNITS: Final = ((172_800, 86_400, "days"), (7200, 3600, "h"), (120, 60, "min"), (0, 1, "s"))
 #: A warning is followed by at most this many lines with its effects.
 EFFECTS_MAX: Final = 4
 _MISSING_HOST: Final = frozenset({"host_silent", "host_shut_down"})
@@ -139,8 +141,8 @@ def _about_applications(status: StatusBody, part: StatusBody, level: str) -> str
         # The agent lists a failed job last, so a problem without any application may precede it.
         if level == "Degraded" and _is_job(problem) and not all(map(_is_job, part["problems"][:1])):
             return ""
-        return f"{with_verb(names, 'is', 'are')} {level.lower()}: {cause_of(status, problem)}."
-    return f"{with_verb(applications, 'is', 'are')} {level.lower()}."
+        return f"{with_verb(names)} {level.lower()}: {cause_of(status, problem)}."
+    return f"{with_verb(applications)} {level.lower()}."
 
 
 def _is_job(problem: ClusterProblemBody) -> bool:
@@ -155,12 +157,10 @@ def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[
 
     # From one side of a partition, an application seems down although the other side runs it.
     if not are_switched_off(status):
-        effect = (
-            f"{with_verb(down, 'is', 'are')} not running here" if down else "Nothing starts here"
-        )
+        effect = f"{with_verb(down)} not running here" if down else "Nothing starts here"
         return f"{effect}, because {cause}. Check {listed(missing)}, and the network."
 
-    effect = f"{with_verb(down, 'is', 'are')} down" if down else "Nothing can fail over"
+    effect = f"{with_verb(down)} down" if down else "Nothing can fail over"
     if len(status["addresses"]) <= 3 and "cluster" not in status:
         return f"{effect}, because {cause}. Start {listed(missing, 'or')}."
     return f"{effect}, because {cause}. Start more of them."
@@ -229,6 +229,18 @@ def cause_of(status: StatusBody, problem: ClusterProblemBody) -> str:
 def plan_cause(plan: PlanBody) -> str:
     """Return why a plan starts or stops its processes, without what it is waiting for."""
     return plan["why"].removesuffix("".join(f"; {wait}" for wait in plan["waits"]))
+
+
+def ago(timestamp_ms: int, now_ms: int) -> str:
+    """Return the age of a POSIX time, such as "5 min ago"."""
+    age_s = max(0, now_ms - timestamp_ms) / 1000
+    unit_s, unit = next((unit_s, unit) for least_s, unit_s, unit in _AGE_UNITS if age_s >= least_s)
+    return f"{age_s / unit_s:.0f} {unit} ago"
+
+
+def application_of(namespec: str) -> str:
+    """Return the part of a namespec before its colon. `status` does not import `domain.model`."""
+    return namespec.partition(":")[0]
 
 
 def age_of_stop(status: StatusBody, intent: IntentBody) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from supvisors.domain.model import application_of
-from supvisors.domain.name_lists import first_names
+from supvisors.domain.name_lists import first_names, with_verb
 from supvisors.journal.incidents.model import EARLY_MS, Entry, Incident, Summary
 from supvisors.journal.incidents.model import IncidentKind as Kind
 
@@ -121,8 +121,7 @@ def _effect_clauses(incident: Incident) -> list[str]:
 
 
 def _down_now_clause(incident: Incident) -> str:
-    verb = "are" if len(incident.down_now) > 1 else "is"
-    return f"{list_text(incident.down_now)} {verb} down now" if incident.down_now else ""
+    return f"{with_verb(incident.down_now, join=list_text)} down now" if incident.down_now else ""
 
 
 def _downtime_clauses(incident: Incident, just_named: str = "") -> Iterator[str]:
