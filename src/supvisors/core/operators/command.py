@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import ClassVar, Final, Protocol, TypedDict
 
@@ -20,7 +20,7 @@ import msgspec
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.explain.dry_run import DryRunOutcome, predict
 from supvisors.core.operators.components import Components
-from supvisors.core.operators.waiting import Reply, Wait
+from supvisors.core.operators.waiting import Reply, Wait, WaitingCommands
 from supvisors.core.protocol.limits import Name, NameOrEmpty
 from supvisors.core.protocol.messages import CallResult, Request
 from supvisors.core.protocol.records import (
@@ -49,27 +49,33 @@ _DRY_RUN: Final = "dry-run"
 _STARTING_STRATEGIES: Final = frozenset({"", *StartingStrategy})
 
 
-class Submission(Protocol):
-    """One command on its way from an operator to the master, and back."""
+@dataclass(frozen=True)
+class Submission:
+    """One command on its way from an operator to the master, and back.
 
-    @property
-    def waits(self) -> bool:
-        """Whether the operator wants the result, and not only the acceptance."""
+    Attributes:
+        waits: the operator wants the result, and not only the acceptance.
+        send: has the master execute a command.
+        await_commit: as the master, waits until records are committed.
+        respond: responds to the operator now.
+    """
 
-    def send(self, command: Command, done: Callable[[Reply], None]) -> None:
-        """Have the master execute a command."""
-
-    def await_commit(self, records: Written, done: Callable[[Reply], None]) -> None:
-        """As the master, wait until records are committed."""
+    waits: bool
+    send: Callable[[Command, Callable[[Reply], None]], None]
+    await_commit: Callable[[Written, Callable[[Reply], None]], None]
+    respond: Callable[[CallResult], None]
+    waiting: WaitingCommands
 
     def follow(self, wait: Wait, reply: Reply) -> None:
         """Respond when a wait has ended."""
+        self.waiting.add(wait, reply, self.respond)
 
     def finish(self, wait: Wait | None, reply: Reply) -> None:
         """Follow the wait if the operator wants that and it has a purpose, or else respond."""
-
-    def respond(self, outcome: CallResult) -> None:
-        """Respond now."""
+        if wait is None or reply.outcome.fault or not (self.waits and reply.timestamp):
+            self.respond(reply.outcome)
+        else:
+            self.follow(wait, reply)
 
 
 class Snapshots(Protocol):

@@ -16,10 +16,10 @@ import msgspec
 from supvisors.core import rejections
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, REREAD_TIMEOUT_S, TIMEOUT_S
 from supvisors.core.explain.cause_texts import process_cause
-from supvisors.core.operators.command import Command, Written
+from supvisors.core.operators.command import Command, Submission, Written
 from supvisors.core.operators.commands.programs import StartPrograms
 from supvisors.core.operators.components import Components
-from supvisors.core.operators.waiting import Reply, Wait, WaitingCommands
+from supvisors.core.operators.waiting import Reply, WaitingCommands
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.messages import Call, CallResult
@@ -48,26 +48,6 @@ class _Uncommitted:
     deadline_s: float
     result: str
     is_large: bool
-
-
-@dataclass(frozen=True)
-class _Submission:
-    """See `Submission`."""
-
-    waits: bool
-    send: Callable[[Command, _Done], None]
-    await_commit: Callable[[Written, _Done], None]
-    respond: Callable[[CallResult], None]
-    waiting: WaitingCommands
-
-    def follow(self, wait: Wait, reply: Reply) -> None:
-        self.waiting.add(wait, reply, self.respond)
-
-    def finish(self, wait: Wait | None, reply: Reply) -> None:
-        if wait is None or reply.outcome.fault or not (self.waits and reply.timestamp):
-            self.respond(reply.outcome)
-        else:
-            self.follow(wait, reply)
 
 
 class RequestForwarder:
@@ -155,7 +135,7 @@ class RequestForwarder:
             respond(CallResult("", "FAILED", text, not_yet=True))
             return
 
-        call = _Submission(input_.wait, self._send, self._await_commit, respond, self._waiting)
+        call = Submission(input_.wait, self._send, self._await_commit, respond, self._waiting)
         command.submit(self._core, call)
 
     def _id_of(self, input_: DirectCommand | MasterRequest) -> str:
