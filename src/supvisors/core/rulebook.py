@@ -50,6 +50,12 @@ class RuleBook(Protocol):
         """Return the rule of a process, the default when its application is not managed."""
 
 
+def rule_of(rules: RuleBook, namespec: str) -> ProcessRule:
+    """Return the rule of a process by its namespec."""
+    application, _, name = namespec.partition(":")
+    return rules.process(application, name)
+
+
 class _NoRules:
     applications = ()
     patterns = ()

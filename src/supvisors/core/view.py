@@ -14,6 +14,7 @@ from supvisors.core.protocol.records import JobRecord
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import (
+    AddressState,
     AddressStatus,
     ApplicationStatus,
     HealthStatus,
@@ -213,6 +214,11 @@ class ClusterView:
     def is_member(self) -> bool:
         """Whether this is the view of a member, which has no table."""
         return bool(self.directors) and self.local not in self.directors
+
+    @property
+    def running_hosts(self) -> set[str]:
+        """The names of the addresses that are RUNNING."""
+        return {each.address_name for each in self.addresses if each.state is AddressState.RUNNING}
 
     @property
     def warnings(self) -> tuple[str, ...]:

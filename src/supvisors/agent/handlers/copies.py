@@ -15,7 +15,7 @@ from supvisors.api.results import CopiesBody, CopyBody, CopyCountsBody
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, ClusterView
-from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessState, process_index
+from supvisors.domain.model import PRESENT_STATES, ProcessState, process_index
 from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import StartMode
@@ -118,7 +118,7 @@ class _Expectation:
         self._rules = rules
         self._hosts = [each.address_name for each in view.addresses]
         self._labelled = view.labelled
-        self._up = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING}
+        self._up = view.running_hosts
         self._desired_states = {
             (each.name, each.address): each.wanted
             for each in view.intents

@@ -12,8 +12,8 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Computation
 from supvisors.api.results import DependenciesBody
 from supvisors.core.reconciler.requires import entries_of
+from supvisors.core.rulebook import rule_of
 from supvisors.domain.model import application_of
-from supvisors.domain.rules import ProcessRule
 
 
 def get_dependencies(context: CommandContext, names: str) -> Computation[DependenciesBody]:
@@ -36,7 +36,8 @@ def running_dependents(context: CommandContext, required: Collection[str]) -> li
     return [
         name
         for name in running
-        if name not in required and not entries.isdisjoint(entries_of(name, _rule(context, name)))
+        if name not in required
+        and not entries.isdisjoint(entries_of(name, rule_of(context.rules, name)))
     ]
 
 
@@ -49,11 +50,6 @@ def _members(context: CommandContext, name: str) -> list[str]:
         return []  # the command itself reports the unknown name
 
 
-def _rule(context: CommandContext, namespec: str) -> ProcessRule:
-    group, _, name = namespec.partition(":")
-    return context.rules.process(group, name)
-
-
 def _steps(context: CommandContext, members: Mapping[str, list[str]]) -> list[list[str]]:
     """Order some names by `requires`, and then by their start sequences."""
     names_by_entry = defaultdict[str, set[str]](set)
@@ -63,7 +59,9 @@ def _steps(context: CommandContext, members: Mapping[str, list[str]]) -> list[li
 
     sorter = TopologicalSorter[str]()
     for name, processes in members.items():
-        entries = {entry for each in processes for entry in entries_of(each, _rule(context, each))}
+        entries = {
+            entry for each in processes for entry in entries_of(each, rule_of(context.rules, each))
+        }
         sorter.add(name, *{other for entry in entries for other in names_by_entry[entry]} - {name})
     try:
         sorter.prepare()
@@ -83,5 +81,5 @@ def _sequence(
     context: CommandContext, members: Mapping[str, list[str]], name: str
 ) -> tuple[int, int]:
     application = context.rules.application(application_of(name))
-    own = (_rule(context, each).start_sequence for each in members[name])
+    own = (rule_of(context.rules, each).start_sequence for each in members[name])
     return application.start_sequence, min(own, default=0)

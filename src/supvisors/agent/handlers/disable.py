@@ -30,9 +30,7 @@ def disable(context: CommandContext, named: str) -> Deferred[bool]:
     """Prevent processes from starting until they are enabled. Running ones keep running."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     targets.check_not_http_server(names)
-    enabled = tuple(
-        n for n in names if lookup.desired_state(context.view, "process", n) != "disabled"
-    )
+    enabled = lookup.enabled(context.view, names)
     if not enabled:
         raise CommandRejectedError(
             "FAILED",

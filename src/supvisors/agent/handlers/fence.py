@@ -32,8 +32,7 @@ def unfence(context: CommandContext, name: str) -> Immediate[bool]:
 def absent(context: CommandContext, name: str) -> Immediate[bool]:
     """Mark a host as switched off, so that the cluster does not wait for it."""
     view = context.view
-    lookup.check_address(view.addresses, name)
-    (state,) = (each.state for each in view.addresses if each.address_name == name)
+    state = lookup.check_address(view.addresses, name)
     if state in (AddressState.CHECKING, AddressState.RUNNING):
         raise CommandRejectedError(
             "FAILED", f"{name} is {state.name}: only a host that is down can be marked as absent"
@@ -69,8 +68,7 @@ def _check_other(action: str, view: ClusterView, name: str) -> AddressState:
             f"{name} is this host, and a host cannot {action} itself. Hint: run 'supvisors "
             f"{action} {name}' on another host",
         )
-    lookup.check_address(view.addresses, name)
-    return next(status.state for status in view.addresses if status.address_name == name)
+    return lookup.check_address(view.addresses, name)
 
 
 def _why_not_fenced(view: ClusterView, name: str, state: AddressState) -> str:

@@ -6,7 +6,7 @@ The error for an unknown name suggests a similar one, or else lists the valid na
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from enum import StrEnum
 from typing import TypeVar
 
@@ -16,6 +16,7 @@ from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState
 from supvisors.domain.model import (
+    AddressState,
     AddressStatus,
     ApplicationStatus,
     ProcessStatus,
@@ -132,11 +133,17 @@ def _parts(named: str) -> tuple[str, str]:
     return group, name or ("*" if colon else group)
 
 
-def check_address(addresses: Iterable[AddressStatus], name: str) -> None:
-    """Raise `CommandRejectedError` if no host has this name."""
-    names = [status.address_name for status in addresses]
-    if name not in names:
-        raise unknown("host", name, names)
+def enabled(view: ClusterView, names: Iterable[str]) -> tuple[str, ...]:
+    """Return those of some processes that are not disabled."""
+    return tuple(name for name in names if desired_state(view, "process", name) != "disabled")
+
+
+def check_address(addresses: Collection[AddressStatus], name: str) -> AddressState:
+    """Return the state of a host, or raise `CommandRejectedError` if no host has this name."""
+    for status in addresses:
+        if status.address_name == name:
+            return status.state
+    raise unknown("host", name, [status.address_name for status in addresses])
 
 
 def strategy(kinds: type[_Strategy], what: str, name_or_number: str | int) -> _Strategy | None:

@@ -8,7 +8,6 @@ start would ignore its order and run its scheduled jobs.
 from __future__ import annotations
 
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
-from supvisors.domain.model import AddressState
 from supvisors.domain.notice import REPORTED_BY, RULE_OPTIONS_INVALID
 
 
@@ -36,7 +35,7 @@ def _missing_rules(context: CommandContext, group: str) -> CommandRejectedError 
         return None
 
     view = context.view
-    running = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
+    running = view.running_hosts
     infos = [each for each in view.infos if each.info.group == group and each.address in running]
     with_options = {each.address for each in infos if each.info.rules is not None}
     if not with_options:

@@ -46,6 +46,7 @@ from supvisors.core.operators.commands.programs import (
 )
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.reconciler.model import Reason
+from supvisors.core.rulebook import rule_of
 from supvisors.domain.model import AddressState, ProcessState, ProcessStatus
 from supvisors.domain.patterns import PatternError, compile_pattern
 from supvisors.domain.rules import ExtraArgs, StartingStrategy
@@ -412,10 +413,9 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
     """
     check_stop_lasts(context, named)
     statuses = _unordered(context, named)
-    lookup.check_address(context.addresses, address)
+    state = lookup.check_address(context.addresses, address)
     check_no_agent(namespecs_of(statuses))
 
-    (state,) = (each.state for each in context.addresses if each.address_name == address)
     is_reachable = state is AddressState.RUNNING
     if is_reachable:
         statuses = [s for s in statuses if _is_configured(context, lookup.name_of(s), address)]
@@ -469,8 +469,7 @@ def _check_role(context: CommandContext, targets: Sequence[str], extra_args: str
     if not extra_args or context.role is not Role.OPERATE:
         return
     for name in targets:
-        group, _, process = name.partition(":")
-        if context.rules.process(group, process).extra_args is None:
+        if rule_of(context.rules, name).extra_args is None:
             raise CommandRejectedError(
                 "FORBIDDEN",
                 f"extra arguments for {name} require the role admin. Hint: use a token with that "
@@ -479,8 +478,7 @@ def _check_role(context: CommandContext, targets: Sequence[str], extra_args: str
 
 
 def _allowed(context: CommandContext, name: str) -> ExtraArgs:
-    group, _, process = name.partition(":")
-    return context.rules.process(group, process).extra_args or context.strategies.extra_args
+    return rule_of(context.rules, name).extra_args or context.strategies.extra_args
 
 
 def _keeps_args(context: CommandContext, targets: Sequence[str], extra_args: str) -> bool:
@@ -497,10 +495,7 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     """
     check_rules_known(context, named)
     targets = namespecs_of(without_jobs(context, _unordered(context, named)))
-    enabled = tuple(
-        n for n in targets if lookup.desired_state(context.view, "process", n) != "disabled"
-    )
-    if enabled:
+    if enabled := lookup.enabled(context.view, targets):
         return enabled
     raise CommandRejectedError("FAILED", rejections.disabled(named))
 

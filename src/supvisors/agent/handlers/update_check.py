@@ -11,11 +11,10 @@ from supvisors.api.results import RereadBody
 from supvisors.core.explain.dry_run import try_update
 from supvisors.core.explain.predicted_update import PlannedUpdate
 from supvisors.core.explain.unfitness import explain_defect
-from supvisors.core.rulebook import RuleBook, is_automatic
+from supvisors.core.rulebook import RuleBook, is_automatic, rule_of
 from supvisors.domain.model import application_of
 from supvisors.domain.name_lists import first_names
 from supvisors.domain.notice import wait_exit_missing
-from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import MISSING_FILES, Defect, ProgramKind
 
 #: A result has at most this many refusals.
@@ -86,10 +85,6 @@ class UpdateCheck:
 
         return Findings(refusals=list(dict.fromkeys(refusals))[:REFUSALS_MAX], warnings=warnings)
 
-    def _rule(self, namespec: str) -> ProcessRule:
-        group, _, name = namespec.partition(":")
-        return self._rules.process(group, name)
-
     # --- changes that cannot be ordered ----------------------------------------------------
 
     def _mixed_changes(self) -> Iterator[str]:
@@ -98,7 +93,7 @@ class UpdateCheck:
         for namespec in sorted(self._restarted):
             group, _, name = namespec.partition(":")
             was_single = old.is_managed(group) and old.process(group, name).single
-            is_single = self._rules.is_managed(group) and self._rule(namespec).single
+            is_single = self._rules.is_managed(group) and rule_of(self._rules, namespec).single
             hosts = {each.address for each in self._context.infos(namespec)}
 
             # A program that runs on one host anyway can get its first rules with a release.
@@ -128,7 +123,7 @@ class UpdateCheck:
             is_old = self._context.rules.process(group, name).lacks_wait_exit
             if is_old and group not in changed:
                 continue
-            if self._rule(namespec).needs_wait_exit(ProgramKind.ONE_SHOT):
+            if rule_of(self._rules, namespec).needs_wait_exit(ProgramKind.ONE_SHOT):
                 yield str(wait_exit_missing(namespec))
 
     def _lost_standbys(self) -> Iterator[str]:
@@ -155,7 +150,9 @@ class UpdateCheck:
                 if keepers[group] != {host} or not self._rules.application(group).failover:
                     continue
 
-                rules = [self._rule(n) for n in body["restarts"] if application_of(n) == group]
+                rules = [
+                    rule_of(self._rules, n) for n in body["restarts"] if application_of(n) == group
+                ]
                 lost = [n for n in edited[group] if any(r.single and r.lists(n, ()) for r in rules)]
                 if lost:
                     yield (
@@ -239,7 +236,7 @@ class UpdateCheck:
 
         # A label or an index cannot be resolved here, so such a finding remains a warning.
         application = self._rules.application(group)
-        rule = self._rule(namespec)
+        rule = rule_of(self._rules, namespec)
         if not is_automatic(application, rule) or rule.is_by_index or not rule.lists(host, ()):
             return False
         if not rule.single:
@@ -257,7 +254,7 @@ class UpdateCheck:
 
     def _is_excused(self, namespec: str, host: str, defect: Defect) -> bool:
         """Return whether a finding is only a warning, although the program would start there."""
-        rule = self._rule(namespec)
+        rule = rule_of(self._rules, namespec)
 
         # A dashboard that has been broken for days must not block every release.
         if namespec in self._were_failing[host] and not rule.required:
@@ -267,7 +264,7 @@ class UpdateCheck:
         if defect not in MISSING_FILES:
             return False
         for name in self._loaded - {namespec}:
-            job = self._rule(name)
+            job = rule_of(self._rules, name)
             is_earlier = (
                 application_of(name) == application_of(namespec)
                 and job.start_order <= rule.start_order

@@ -149,8 +149,7 @@ def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
 
 def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of a power failure on a host."""
-    lookup.check_address(context.addresses, name)
-    (state,) = (each.state for each in context.addresses if each.address_name == name)
+    state = lookup.check_address(context.addresses, name)
     if state is not AddressState.RUNNING:
         raise CommandRejectedError(
             "FAILED",

@@ -44,7 +44,7 @@ from supvisors.core.reconciler.placement import drawbacks_of
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import FAILED_HEALTH, AddressState, HealthState, namespec
+from supvisors.domain.model import FAILED_HEALTH, HealthState, namespec
 from supvisors.domain.notice import with_details
 from supvisors.domain.permits import Fencing, needed_of
 from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
@@ -181,7 +181,7 @@ def _without(lost: Collection[str], application: Application) -> Application:
 
 def fencing_warning(view: ClusterView, snapshot: SnapshotSource, off: Set[str]) -> str:
     """Return a warning if applications would fence themselves without these hosts, or ''."""
-    running = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
+    running = view.running_hosts
     if not _why_no_master(view, off) or running <= off:
         return ""
 
@@ -205,7 +205,7 @@ def suspension_note(view: ClusterView, snapshot: SnapshotSource, lost: str) -> s
 
     An orderly shutdown needs none, because it leaves those hosts a standing permit.
     """
-    left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - {lost}
+    left = view.running_hosts - {lost}
     if len(left.intersection(view.voters)) >= needed_of(len(view.voters)):
         return ""
 
@@ -236,7 +236,7 @@ def _effect_without_permit(cluster: Cluster, slot: Slot, hosts: Set[str]) -> str
 
 
 def _why_no_master(view: ClusterView, lost: Set[str]) -> str:
-    left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - lost
+    left = view.running_hosts - lost
     voters = left.intersection(view.voters or left)
     if view.directors and not voters:
         return "no failover, because no director (a host that can become master) would be left"

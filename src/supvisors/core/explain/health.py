@@ -162,7 +162,7 @@ def _estimated(view: ClusterView) -> Iterator[Finding]:
         if status.major_failure or status.minor_failure:
             impact = HealthLevel.DOWN if status.major_failure else HealthLevel.DEGRADED
             yield Finding(None, subject=f"process:{status.application_name}:*", impact=impact)
-    reporting = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
+    reporting = view.running_hosts
     for each in view.processes:
         has_failed = each.state is ProcessState.FATAL or not each.expected_exit
         if has_failed or each.state is ProcessState.UNKNOWN or set(each.addresses) - reporting:

@@ -10,7 +10,7 @@ from supvisors.core.explain.host_texts import is_allowed
 from supvisors.core.reconciler.model import Application, Cluster, Slot, Unmet
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.reconciler.returns import has_returned
-from supvisors.core.rulebook import RuleBook
+from supvisors.core.rulebook import RuleBook, rule_of
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of
 from supvisors.domain.runs import Phase, UpdateStage
@@ -93,8 +93,7 @@ class UpdatedSlots:
 
     def _with_requires(self, slot: Slot) -> Slot:
         """Apply the new `requires`. The simulation evaluates the entries that it follows."""
-        group, _, name = slot.namespec.partition(":")
-        entries = entries_of(slot.namespec, self._update.rules.process(group, name))
+        entries = entries_of(slot.namespec, rule_of(self._update.rules, slot.namespec))
 
         is_known = self._followed.__contains__
         entries_left = tuple(each for each in entries if is_known(each) or each not in self._ready)
