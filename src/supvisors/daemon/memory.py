@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from supvisors.supervision.process_tree import ProcessStat
+from supvisors.supervision.process_tree import ProcessStat, read_proc
 
 _PSS: Final = re.compile(rb"^Pss: +([0-9]+) kB", re.MULTILINE)
 
@@ -37,9 +37,9 @@ def measure_memory(family: Iterable[ProcessStat], *, is_quick: bool = False) -> 
     anonymous = [0]
     mapped = [0]
     for process in family:
-        if not is_quick and (pss := _PSS.search(_read(process.pid, "smaps_rollup"))):
+        if not is_quick and (pss := _PSS.search(read_proc(process.pid, "smaps_rollup"))):
             measured += int(pss[1]) * 1024
-        elif pages := _read(process.pid, "statm").split():
+        elif pages := read_proc(process.pid, "statm").split():
             resident, shared = (int(each) * os.sysconf("SC_PAGE_SIZE") for each in pages[1:3])
             anonymous.append(resident - shared)
             mapped.append(shared)
@@ -47,11 +47,3 @@ def measure_memory(family: Iterable[ProcessStat], *, is_quick: bool = False) -> 
         size_bytes=measured + sum(anonymous) + max(mapped),
         least_bytes=max(measured, max(anonymous) + max(mapped)),
     )
-
-
-def _read(pid: int, name: str) -> bytes:
-    try:
-        with open(f"/proc/{pid}/{name}", "rb", buffering=0) as stream:
-            return stream.read()
-    except OSError:
-        return b""

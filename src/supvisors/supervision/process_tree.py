@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import select
+import socket
+import struct
 from collections import defaultdict
 from collections.abc import Collection
 from contextlib import suppress
@@ -12,6 +14,7 @@ from typing import Final, NamedTuple
 
 #: The name in /proc/PID/comm of a child of supervisord that reads or writes files for the plugin.
 FILE_HELPER_NAME: Final = b"supvisors-files"
+_CREDENTIALS: Final = struct.Struct("iII")
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 
@@ -108,7 +111,7 @@ class ProcessTree:
 
 def read_proc(pid: int, name: str) -> bytes:
     """Return a file in /proc/PID, or b'' if the process has exited or is hidden from this user."""
-    with suppress(OSError), open(f"/proc/{pid}/{name}", "rb") as stream:
+    with suppress(OSError), open(f"/proc/{pid}/{name}", "rb", buffering=0) as stream:
         return stream.read()
     return b""
 
@@ -124,6 +127,13 @@ def has_other_end(pipe: int) -> bool:
     poller = select.poll()
     poller.register(pipe, 0)  # only errors and hang-ups
     return not poller.poll(0)
+
+
+def peer_ids(connection: socket.socket) -> tuple[int, int]:
+    """Return the PID and the user ID of the process at the other end of a Unix socket."""
+    credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+    pid, uid, _ = _CREDENTIALS.unpack(credentials)
+    return pid, uid
 
 
 def is_file_helper(pid: int) -> bool:

@@ -12,8 +12,6 @@ import contextlib
 import itertools
 import os
 import secrets
-import socket
-import struct
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -34,6 +32,7 @@ from supvisors.api.control_socket import (
 from supvisors.api.table import ROUTED
 from supvisors.core.protocol.outputs import LogEntry
 from supvisors.domain.notice import Notice
+from supvisors.supervision.process_tree import peer_ids
 from supvisors.supervision.run_directory import locate
 
 #: The fraction of CPU time for computing cluster summaries, and the minimum interval between two.
@@ -51,7 +50,6 @@ NO_HTTP_SERVER: Final = (
     "in a few seconds. Otherwise check 'supervisorctl status supvisors_http'; if that program does "
     "not exist, set http_port in [supvisors] and run 'supervisorctl update'"
 )
-_CREDENTIALS: Final = struct.Struct("3i")
 
 
 class ControlSocket:
@@ -277,9 +275,7 @@ class ControlSocket:
 
 
 def _check_user(writer: asyncio.StreamWriter) -> None:
-    sock = writer.get_extra_info("socket")
-    credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-    _, uid, _ = _CREDENTIALS.unpack(credentials)
+    _, uid = peer_ids(writer.get_extra_info("socket"))
     if uid not in (0, os.geteuid()):
         raise PermissionError(f"user {uid} is not the agent's user")
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-import socket
-import struct
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -23,6 +21,7 @@ from supvisors.domain.notice import Notice
 from supvisors.domain.permits import PERMIT_MARGIN
 from supvisors.supervision.liveness_probe import ProbeEndpoint
 from supvisors.supervision.permits.network import Endpoints
+from supvisors.supervision.process_tree import peer_ids
 
 RECONNECT_S: Final = 0.1
 GONE_RETRY_S: Final = 1.0
@@ -152,7 +151,8 @@ class PermitLink:
 
         try:
             # Any user can take the name once supervisord and its guard are gone.
-            if _peer_pid(writer) == self._hello.supervisord_pid:
+            pid, _ = peer_ids(writer.get_extra_info("socket"))
+            if pid == self._hello.supervisord_pid:
                 self._gone_s = None
                 self._writer = writer
                 self._send_config()
@@ -207,9 +207,3 @@ class PermitLink:
         if not isinstance(ips, OSError) and ips != self._ips.get(host):
             self._ips[host] = ips
             self._send_config()
-
-
-def _peer_pid(writer: asyncio.StreamWriter) -> int:
-    sock = writer.get_extra_info("socket")
-    pid: int = struct.unpack("iII", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
-    return pid

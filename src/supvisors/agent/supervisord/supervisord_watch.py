@@ -15,7 +15,6 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
-from pathlib import Path
 from typing import Any, Final
 
 from supvisors.agent.supervisord.tap_frames import DoneFrame, HelloFrame
@@ -52,7 +51,7 @@ from supvisors.supervision.pid_table import (
     read_entries,
     start_time,
 )
-from supvisors.supervision.process_tree import ProcessTree, is_file_helper, read_stat
+from supvisors.supervision.process_tree import ProcessTree, is_file_helper, read_proc, read_stat
 from supvisors.supervision.runs.conditions import StartConditions
 
 #: By the state of supervisord's process in proc(5).
@@ -355,5 +354,5 @@ class SupervisordWatch:
 
 
 def _is_guard(pid: int) -> bool:
-    command = Path(f"/proc/{pid}/cmdline").read_bytes()
+    command = read_proc(pid, "cmdline")
     return any(os.fsencode(each) in command for each in (fence_guard.__file__, permits.__name__))

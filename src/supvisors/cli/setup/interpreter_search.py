@@ -14,7 +14,6 @@ import shlex
 import shutil
 import socket
 import stat
-import struct
 import sys
 import time
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
@@ -29,7 +28,7 @@ from supvisors.files.exposure import account, exposed
 from supvisors.files.reading import read_end
 from supvisors.plugin.config.config_hook import INTERPRETER_VARIABLES
 from supvisors.supervision.pid_table import boot_ns, start_time
-from supvisors.supervision.process_tree import all_pids, is_file_helper, read_stat
+from supvisors.supervision.process_tree import all_pids, is_file_helper, peer_ids, read_stat
 from supvisors.supervision.run_directory import TAP_VARIABLE
 
 #: In systemd's order of precedence.
@@ -192,8 +191,7 @@ def _candidate_pids(conf_file: str, pidfile: str, sockets: Iterable[str]) -> Ite
         with suppress(OSError, ValueError), socket.socket(socket.AF_UNIX) as connection:
             connection.setblocking(False)
             connection.connect(path)
-            credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
-            yield struct.unpack("3i", credentials)[0]
+            yield peer_ids(connection)[0]
     # The pid file may have been edited, and a daemon's socket names the parent that has exited.
     # Any user can name this file in a command line, so only those who control it are considered.
     for pid in sorted(all_pids()):

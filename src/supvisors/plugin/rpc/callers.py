@@ -14,7 +14,6 @@ import functools
 import os
 import platform
 import socket
-import struct
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -26,6 +25,7 @@ from supervisor.xmlrpc import DeferredXMLRPCResponse, supervisor_xmlrpc_handler
 
 from supvisors.plugin.rpc.access import CLUSTER, DENY_ALL, RpcAccess
 from supvisors.plugin.rpc.cross_site import cross_site_reason
+from supvisors.supervision.process_tree import peer_ids
 
 ATTRIBUTE = "supvisors"
 NAME_LENGTH_MAX = 64
@@ -60,8 +60,7 @@ def caller_among(pids: Iterable[int]) -> int:
     with suppress(OSError, IndexError):
         channel = _requests[-1].channel
         if channel.socket.family == socket.AF_UNIX:
-            credentials = channel.socket.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
-            peer: int = struct.unpack("3i", credentials)[0]
+            peer, _ = peer_ids(channel.socket)
             return peer if peer in pids else 0
 
         ports = channel.socket.getpeername()[1], channel.socket.getsockname()[1]
