@@ -41,8 +41,13 @@ def fencing_of(settings: Settings) -> Fencing:
     return Fencing.of(
         voter_count=count,
         is_mesh=settings.topology is Topology.MESH,
-        is_quorum_low=not settings.quorum_follows and 2 * settings.quorum <= count,
+        is_quorum_low=is_quorum_low(settings, count),
     )
+
+
+def is_quorum_low(settings: Settings, voter_count: int) -> bool:
+    """Return whether the option `quorum` lets both sides of a partition have a master."""
+    return not settings.quorum_follows and 2 * settings.quorum <= voter_count
 
 
 def is_unfenced_pair(settings: Settings, host_count: int) -> bool:

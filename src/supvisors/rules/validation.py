@@ -13,7 +13,7 @@ from supvisors.domain.model import Topology
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
-from supvisors.rules.self_fence import AUTO, is_unfenced_pair, shortest_s
+from supvisors.rules.self_fence import AUTO, is_quorum_low, is_unfenced_pair, shortest_s
 
 
 def validate_rules(
@@ -78,7 +78,7 @@ def _check_self_fence(
         problem = "there are two directors, so the loss of either would stop it on every host"
         fix = "Name a third director, or turn self-fencing off with <self_fence>0</self_fence>"
         found.add_error(line, path, problem, fix, value)
-    elif not settings.quorum_follows and 2 * quorum <= count:
+    elif is_quorum_low(settings, count):
         problem = (
             f"the quorum is {quorum} of {count} directors, so both sides of a network partition "
             "can have a master"
