@@ -12,7 +12,6 @@ make the time up again. Its timestamp is 0, so it overrides no stop.
 
 from __future__ import annotations
 
-from itertools import islice, takewhile
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
@@ -25,9 +24,9 @@ from supvisors.core.explain.cause_texts import process_cause
 from supvisors.core.explain.jobs import CLOCK_ERROR_MAX_S
 from supvisors.core.orchestration.scheduler import (
     SHORT_STOP_S,
-    TIMES_PER_TICK_MAX,
     Scheduler,
     note_skipped,
+    passed_times_s,
 )
 from supvisors.core.protocol.records import (
     NO_CAUSE,
@@ -42,7 +41,6 @@ from supvisors.core.shared import Shared
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of
 from supvisors.domain.runs import Phase, RunCommand
-from supvisors.domain.schedule import due_times_s
 
 #: The phases of a run that its host may never have been told to begin.
 _NOT_BEGUN: Final = (Phase.PENDING, Phase.CANCELLED)
@@ -86,7 +84,7 @@ class PairJobs:
 
             # As after a stop, only a recent due time is made up.
             after_s = max(self._handled_s(slot), now_s - SHORT_STOP_S)
-            if passed_s := _due_times_s(slot, after_s, now_s):
+            if passed_s := passed_times_s(slot.rule, after_s, now_s):
                 self._record(slot, self._local.name, passed_s[-1])
                 self._start(slot, passed_s[-1])
 
@@ -107,7 +105,7 @@ class PairJobs:
             if is_ours or self._scheduler.is_suspended(slot):
                 continue
 
-            if passed_s := _due_times_s(slot, self._handled_s(slot), now_s):
+            if passed_s := passed_times_s(slot.rule, self._handled_s(slot), now_s):
                 self._record(slot, partner.name, now_s)
                 note_skipped(
                     self._outbox, slot.namespec, passed_s, f"{partner.name} may have run them"
@@ -216,9 +214,3 @@ class PairJobs:
 
     def _job(self, slot: Slot) -> JobRecord:
         return self._slots.record(application_of(slot.namespec)).job(slot.namespec)
-
-
-def _due_times_s(slot: Slot, after_s: int, now_s: int) -> list[int]:
-    """Return a job's due times after `after_s` that have passed, or the first of very many."""
-    times_s = due_times_s(slot.rule.schedule, slot.rule.timezone, after_s)
-    return list(takewhile(lambda s: s <= now_s, islice(times_s, TIMES_PER_TICK_MAX)))

@@ -32,6 +32,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.view import JobStatus
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import application_of
+from supvisors.domain.rules import ProcessRule
 from supvisors.domain.runs import Phase
 from supvisors.domain.schedule import due_times_s, is_valid_schedule, next_due_s, time_text
 
@@ -205,8 +206,7 @@ class Scheduler:
         if job.stopped_s:
             return job
 
-        times_s = due_times_s(rule.schedule, rule.timezone, job.due_s)
-        passed_s = list(takewhile(lambda s: s <= now_s, islice(times_s, TIMES_PER_TICK_MAX)))
+        passed_s = passed_times_s(rule, job.due_s, now_s)
         *missed_s, latest_s = passed_s
 
         if len(passed_s) == TIMES_PER_TICK_MAX:
@@ -234,6 +234,12 @@ class Scheduler:
         if times_s:
             note_skipped(self._outbox, job.namespec, times_s, why)
         return replace(job, skipped=job.skipped + len(times_s))
+
+
+def passed_times_s(rule: ProcessRule, after_s: int, now_s: int) -> list[int]:
+    """Return a job's due times after `after_s` that have passed, or the first of very many."""
+    times_s = due_times_s(rule.schedule, rule.timezone, after_s)
+    return list(takewhile(lambda s: s <= now_s, islice(times_s, TIMES_PER_TICK_MAX)))
 
 
 def note_skipped(outbox: Outbox, namespec: str, times_s: list[int], why: str) -> None:
