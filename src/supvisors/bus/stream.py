@@ -97,7 +97,6 @@ class StreamInbox:
         address: the peer.
         dropped: called with the reason for each dropped message.
         size: how many delivered records are buffered for third hosts to fetch.
-        early_max: how many records may wait for an earlier one.
     """
 
     def __init__(
@@ -105,12 +104,10 @@ class StreamInbox:
         address: str,
         dropped: Callable[[str], None],
         size: int = INBOX_RECORDS_MAX,
-        early_max: int = EARLY_RECORDS_MAX,
     ) -> None:
         self.address = address
         self.boot = ""
         self._dropped = dropped
-        self._early_max = early_max
         self._replaced_boots: deque[str] = deque(maxlen=PAST_BOOTS_MAX)
         #: Whether the peer itself has confirmed `boot`, and not only a third host.
         self._is_first_hand = False
@@ -224,7 +221,7 @@ class StreamInbox:
             self._dropped("duplicate")
             return []
         self._known_seq = max(self._known_seq, seq)
-        if len(self._early) < self._early_max or seq == self._delivered.seq + 1:
+        if len(self._early) < EARLY_RECORDS_MAX or seq == self._delivered.seq + 1:
             self._early[seq] = record
         else:
             self._dropped(

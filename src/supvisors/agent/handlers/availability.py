@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import time
 
-from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.api import results
+from supvisors.core.clock import NS_PER_MS
 from supvisors.journal.availability import PERIOD_MS, Durations
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.agent.handlers.context import CommandContext
+from supvisors.core.clock import NS_PER_MS
 
-NS_PER_MS: Final = 1_000_000
 #: A smaller offset is ignored, because it is indistinguishable from the delay of a heartbeat.
 CLOCKS_APART_MS: Final = 2_000
 

@@ -16,10 +16,8 @@ from supvisors.api import results
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import SlotStatus
-from supvisors.domain.model import ExitFacts, HealthState
+from supvisors.domain.model import NO_EXIT, HealthState
 from supvisors.domain.process_info import Transition
-
-_NO_EXIT = ExitFacts()
 
 
 def why(context: CommandContext, named: str) -> results.WhyBody:
@@ -130,7 +128,7 @@ def _facts(
     """Return a process's state, PID and last exit on one host. Inapplicable values are None."""
     info = where.info
     lost = where.lost
-    exit_facts = info.exit or _NO_EXIT
+    exit_facts = info.exit or NO_EXIT
     changed_ms = local_date_ms(info.event_ns, offsets_ms.get(where.address, 0))
     return {
         "application_name": info.group,

@@ -10,7 +10,6 @@ from functools import partial
 from itertools import pairwise
 from typing import Final
 
-from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
@@ -18,6 +17,7 @@ from supvisors.agent.handlers.context import (
     FromDisk,
 )
 from supvisors.api.results import IncidentBody
+from supvisors.core.clock import NS_PER_MS
 from supvisors.journal.period import PeriodEvents
 from supvisors.wire.dialect2 import RecordMessage
 

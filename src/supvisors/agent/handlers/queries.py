@@ -12,7 +12,6 @@ from typing import Final, TypeVar
 import msgspec
 
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import application_copies, copies, copy_counts
 from supvisors.agent.handlers.health import health_fields
@@ -23,6 +22,7 @@ from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetri
 from supvisors.api.results import HistoryEntryBody
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
+from supvisors.core.clock import NS_PER_MS
 from supvisors.core.explain.jobs import describe_job
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook

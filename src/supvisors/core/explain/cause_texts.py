@@ -79,9 +79,9 @@ def process_cause(cause: Cause, name: str = "", started_on: str = "") -> Process
     return ProcessCause(code, describe(cause, name, started_on), details(cause))
 
 
-def log_facts(cause: Cause, name: str = "") -> tuple[tuple[str, str | None], ...]:
+def log_facts(cause: Cause) -> tuple[tuple[str, str | None], ...]:
     """Return the fields of a log entry that describe a cause."""
-    return ("why", describe(cause, name)), ("details", details(cause) or None)
+    return ("why", describe(cause)), ("details", details(cause) or None)
 
 
 def command_facts(cause: Cause, targets: Iterable[str]) -> tuple[tuple[str, str], ...]:

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from supvisors.core.clock import NS_PER_S
+from supvisors.core.clock import NS_PER_MS, NS_PER_S
 from supvisors.core.findings import Finding, ProblemCause
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -22,7 +22,6 @@ from supvisors.domain.runs import Run
 
 #: A warning or a history entry names at most this many processes.
 NAMES_MAX: Final = 5
-_NS_PER_MS: Final = 1_000_000
 _WORKING: Final = (ProcessState.STARTING, ProcessState.RUNNING)
 
 
@@ -78,7 +77,7 @@ class Suspensions:
                 ("why", _why(address.name)),
                 level="warn",
                 code="programs_suspended",
-                unlogged=(("first_ms", since_ns // _NS_PER_MS),),
+                unlogged=(("first_ms", since_ns // NS_PER_MS),),
             )
             return
 
@@ -176,10 +175,10 @@ class Suspensions:
         return next((host for host in reporting if (process.namespec, host) not in self._runs), "")
 
     def _local_ms(self, address: Address, timestamp_ns: int) -> int:
-        return timestamp_ns // _NS_PER_MS - address.ahead_ms
+        return timestamp_ns // NS_PER_MS - address.ahead_ms
 
     def _age_s(self, since_ms: int) -> float:
-        return (self._clock.wall_ns - since_ms * _NS_PER_MS) / NS_PER_S
+        return (self._clock.wall_ns - since_ms * NS_PER_MS) / NS_PER_S
 
 
 def _why(host: str) -> str:
