@@ -19,6 +19,7 @@ import msgspec
 from msgspec import convert
 
 from supvisors.daemon.clock import wall_clock_ms
+from supvisors.domain.model import CauseCode
 from supvisors.formats.versions import check_format
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import Boot, Boots, Number
@@ -104,13 +105,27 @@ class HistoryEntry(NamedTuple):
         parts = stored_kind.removesuffix(FAILURE_MARK).split("/", 5)
         kind, code, state, cause, first_ms, address = parts
         details = stored_kind.endswith(FAILURE_MARK), code, address, 0, int(first_ms), state, cause
-        return HistoryEntry(t_ms, kind, who, what, why, *details, command, targets)
+        entry = HistoryEntry(t_ms, kind, who, what, why, *details, command, targets)
+        return entry if command else _migrated(entry)
 
     def row(self) -> tuple[int, str, str, str, str]:
         """Return the values for the columns of the history table."""
         parts = self.kind, self.code, self.state, self.cause, str(self.first_ms), self.address
         kind = "/".join(parts) + (FAILURE_MARK if self.is_failure else "")
         return self.t_ms, kind, self.who, self.what, self.why
+
+
+def _migrated(entry: HistoryEntry) -> HistoryEntry:
+    """Convert an entry of a command that 3.0.0b3 has stored. Its reason stands in for the ID."""
+    is_intent = entry.code == "intent_received"
+    if not (is_intent or (entry.kind == "plan" and entry.cause == CauseCode.OPERATOR)):
+        return entry
+
+    # The reason of an intent ended with the host that had reported it.
+    why, separator, host = entry.why.rpartition(", reported by ")
+    if is_intent and separator and separator not in entry.what:
+        entry = entry._replace(what=entry.what + separator + host, why=why)
+    return entry._replace(command=entry.why)
 
 
 class BoundedHistory:

@@ -211,17 +211,27 @@ def test_a_command_does_not_explain_the_stop_of_another_process() -> None:
     ]
 
 
-def test_the_commands_that_3_0_0b3_has_stored_are_still_told_apart() -> None:
-    def stored(at_s: int, code: str, why: str) -> Entry:
-        kind = f"plan/{code}//operator/0/"
-        return Entry.of_history(HistoryEntry.from_row(1000 * at_s, kind, "shop:db", "", why))
+def stored_by_b3(at_s: int, kind: str, what: str, why: str) -> Entry:
+    return Entry.of_history(HistoryEntry.from_row(1000 * at_s, kind, "shop:db", what, why))
 
+
+def test_the_commands_that_3_0_0b3_has_stored_are_still_told_apart() -> None:
+    moved, restarted = "an operator moved shop:db", "an operator restarted shop:db"
     assert story(
-        stored(10, "plan_began", "an operator moved shop:db"),
+        stored_by_b3(10, "plan/plan_began//operator/0/", "stop began", moved),
         event(11, "RUNNING", "gamma", "operator", "beta"),
-        stored(11, "plan_ended", "an operator moved shop:db"),
-        stored(12, "plan_began", "an operator restarted shop:db"),
-    ) == ["an operator moved shop:db; shop:db moved to gamma", "an operator restarted shop:db"]
+        stored_by_b3(11, "plan/plan_ended//operator/0/", "start finished", moved),
+        stored_by_b3(12, "plan/plan_began//operator/0/", "stop began", restarted),
+        stored_by_b3(13, "plan/plan_began//operator/0/", "stop began", moved),
+    ) == [f"{moved}; shop:db moved to gamma", restarted, moved]
+
+
+def test_an_intent_that_3_0_0b3_has_stored_is_one_incident_with_its_plan() -> None:
+    why = "an operator (eve, reported by bob) stopped shop:db"
+    kind = "operator/intent_received/stopped//0/"
+    stop = stored_by_b3(10, kind, "stopped", f"{why}, reported by beta")
+    assert story(stop, stored_by_b3(10, "plan/plan_began//operator/0/", "stop began", why)) == [why]
+    assert stop.what == "stopped, reported by beta"
 
 
 def test_the_return_of_a_host_ends_its_incident() -> None:

@@ -215,15 +215,15 @@ class Grouping:
         """Return the incident of an operator's intent or plan. One command may have several."""
         key = entry.application, entry.command
         command = self._commands.get(key)
+        commands = self._by_subject[Kind.COMMAND, entry.application]
 
         if entry.code in ("intent_received", "plan_began"):
-            if command is None or command.ended_ms < entry.date_ms:
+            if command is None or command is not commands[-1] or command.ended_ms < entry.date_ms:
                 command = self._begin(Kind.COMMAND, entry.application, entry.why, entry)
                 self._commands[key] = command
             command.ended_ms = entry.date_ms + SETTLING_MS
         else:
             # A plan has ended or failed. For a failure, 3.0.0b3 has not stored its command.
-            commands = self._by_subject[Kind.COMMAND, entry.application]
             if not commands:
                 return None
             command = command or commands[-1]

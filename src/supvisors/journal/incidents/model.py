@@ -73,8 +73,7 @@ class Entry:
             count=entry.crashes or 1,
             first_ms=entry.first_ms,
             is_failure=entry.is_failure,
-            # 3.0.0b3 has stored no ID, so only the reason tells its commands apart.
-            command=entry.command or entry.why,
+            command=entry.command,
             targets=tuple(entry.targets.split()),
             id=entry_id,
         )
