@@ -239,7 +239,15 @@ _requests = st.sampled_from(sorted(COMMANDS)).flatmap(_request)
 
 def _call(action: RpcAction) -> st.SearchStrategy[Call]:
     """Generate calls for an action, with a request or a master if the action needs one."""
-    is_led = action in ("restart", "shutdown", "confirm", "renew", "self_fence")
+    is_led = action in (
+        "restart",
+        "shutdown",
+        "confirm",
+        "renew",
+        "promise",
+        "self_fence",
+        "deploy",
+    )
     needs_run = action in ("cancel", "self_fence")
     has_run = action in ("start", "stop")
     votes = st.builds(Vote, _counts, _words, _words)
