@@ -19,6 +19,7 @@ import msgspec
 from msgspec import convert
 
 from supvisors.daemon.clock import wall_clock_ms
+from supvisors.domain.model import CauseCode
 from supvisors.formats.versions import check_format
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import Boot, Boots, Number
@@ -61,6 +62,8 @@ class HistoryEntry(NamedTuple):
         code: what happened, such as `host_lost`.
         crashes: for the kind `crash`, their number. `why` describes the first one.
         address, first_ms, state, cause: as in the API's `HistoryEntryBody`.
+        command: for an intent or a plan of an operator's command, the ID of that command.
+        targets: the processes or applications to which that entry applies, separated by spaces.
     """
 
     t_ms: int
@@ -75,6 +78,8 @@ class HistoryEntry(NamedTuple):
     first_ms: int = 0
     state: str = ""
     cause: str = ""
+    command: str = ""
+    targets: str = ""
 
     @staticmethod
     def of_crashes(
@@ -87,18 +92,40 @@ class HistoryEntry(NamedTuple):
         )
 
     @staticmethod
-    def from_row(t_ms: int, stored_kind: str, who: str, what: str, why: str) -> HistoryEntry:
-        """Return the entry for a row of the history table."""
+    def from_row(
+        t_ms: int,
+        stored_kind: str,
+        who: str,
+        what: str,
+        why: str,
+        command: str = "",
+        targets: str = "",
+    ) -> HistoryEntry:
+        """Return the entry for a row of the history table, and the ID and targets of a command."""
         parts = stored_kind.removesuffix(FAILURE_MARK).split("/", 5)
         kind, code, state, cause, first_ms, address = parts
-        entry = HistoryEntry(t_ms, kind, who, what, why, stored_kind.endswith(FAILURE_MARK), code)
-        return entry._replace(address=address, first_ms=int(first_ms), state=state, cause=cause)
+        details = stored_kind.endswith(FAILURE_MARK), code, address, 0, int(first_ms), state, cause
+        entry = HistoryEntry(t_ms, kind, who, what, why, *details, command, targets)
+        return entry if command else _migrated(entry)
 
     def row(self) -> tuple[int, str, str, str, str]:
         """Return the values for the columns of the history table."""
         parts = self.kind, self.code, self.state, self.cause, str(self.first_ms), self.address
         kind = "/".join(parts) + (FAILURE_MARK if self.is_failure else "")
         return self.t_ms, kind, self.who, self.what, self.why
+
+
+def _migrated(entry: HistoryEntry) -> HistoryEntry:
+    """Convert an entry of a command that 3.0.0b3 has stored. Its reason stands in for the ID."""
+    is_intent = entry.code == "intent_received"
+    if not (is_intent or (entry.kind == "plan" and entry.cause == CauseCode.OPERATOR)):
+        return entry
+
+    # The reason of an intent ended with the host that had reported it.
+    why, separator, host = entry.why.rpartition(", reported by ")
+    if is_intent and separator and separator not in entry.what:
+        entry = entry._replace(what=entry.what + separator + host, why=why)
+    return entry._replace(command=entry.why)
 
 
 class BoundedHistory:
@@ -309,10 +336,12 @@ class JournalReader:
         """Return the latest entries of the history and then the crashes, each the oldest first."""
         with as_corruption():
             rows = self._db.execute(
-                "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
+                "SELECT t, kind, who, what, why, coalesce(id, ''), coalesce(targets, '') "
+                "FROM happening LEFT JOIN command USING (t, kind, who) "
+                "ORDER BY happening.rowid DESC LIMIT ?",
                 (2 * HISTORY_ENTRIES_MAX,),
             ).fetchall()
-            checked = convert(rows[::-1], list[tuple[int, str, str, str, str]])
+            checked = convert(rows[::-1], list[tuple[int, str, str, str, str, str, str]])
             entries = [HistoryEntry.from_row(*row) for row in checked]
             rows = self._db.execute("SELECT * FROM crash ORDER BY rowid").fetchall()
             crashes = convert(rows, list[tuple[int, str, str, str, int, int]])

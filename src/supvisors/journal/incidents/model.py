@@ -47,6 +47,8 @@ class Entry:
     count: int = 1
     first_ms: int = 0
     is_failure: bool = False
+    command: str = ""
+    targets: tuple[str, ...] = ()
     id: str = ""
 
     @classmethod
@@ -71,6 +73,8 @@ class Entry:
             count=entry.crashes or 1,
             first_ms=entry.first_ms,
             is_failure=entry.is_failure,
+            command=entry.command,
+            targets=tuple(entry.targets.split()),
             id=entry_id,
         )
 
