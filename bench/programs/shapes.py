@@ -11,9 +11,12 @@ from typing import Final
 GROUP_SIZES: Final = {"fives": 5, "fifties": 50, "singles": 1}
 #: The first argument of each worker, by which the benchmark counts them.
 WORKER: Final = "sleep"
+#: The variable with a host's loopback address. A standby must not find the port of a server taken.
+ADDRESS: Final = "BENCH_ADDRESS"
 
 _SERVER: Final = (
-    "import socket, sys; server = socket.create_server(('', int(sys.argv[1]))); "
+    "import os, socket, sys; "
+    f"server = socket.create_server((os.getenv('{ADDRESS}', ''), int(sys.argv[1]))); "
     "[client.close() for client, _ in iter(server.accept, None)]"
 )
 
@@ -53,9 +56,10 @@ class Shape:
 
         server = f"server{number}"
         port = self.ports[number]
+        check = f"tcp=%(host)s:{port}"
         workers = [f"worker{number}_{index}" for index in range(1, self.group_size)]
         return (
             f"[group:app{number}]\nprograms = {server},{','.join(workers)}\nfailover = together\n"
             f'[program:{server}]\ncommand = {sys.executable} -IS -c "{_SERVER}" {port}\n'
-            f"readiness = tcp={port}\nliveness = tcp={port}\nredirect_stderr = true\n"
+            f"readiness = {check}\nliveness = {check}\nredirect_stderr = true\n"
         ) + "".join(f"[program:{name}]\n{work}requires = :{server}\n" for name in workers)

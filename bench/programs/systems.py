@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.programs.meter import Measurement, Meter, run
-from bench.programs.shapes import Shape
+from bench.programs.shapes import ADDRESS, Shape
 from supvisors.api.roles import Role
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.support.live.cluster import LiveCluster, pause
@@ -106,6 +106,7 @@ class _Cluster(LiveCluster):
         for name, host in self.by_name.items():
             http = f"http_port = {self.http_port}" if name == "alpha" else ""
             self.write(name, self.names, f"state_dir = %(here)s/state\n{http}")
+            host.environment[ADDRESS] = self.places[name].partition(":")[0]
             _as_in_production(host)
 
 
@@ -115,6 +116,7 @@ def supvisors(directory: Path, shape: Shape, *, has_all_commands: bool) -> Rows:
     with ExitStack() as stack:
         cluster = _Cluster(directory, stack)
         stack.callback(cluster.clean)
+        cluster.separate_nodes()
         cluster.deploy(shape.text())
         meter = Meter(list(cluster.by_name.values()), has_agents=True)
 

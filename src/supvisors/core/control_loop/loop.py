@@ -58,7 +58,9 @@ from supvisors.domain.rules import ConciliationStrategy
 from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.
-SLOTS_PER_ITERATION: Final = 5_000
+SLOTS_PER_ITERATION: Final = 200
+#: The same before an operator's command, which is checked against the outcomes.
+SLOTS_PER_COMMAND: Final = 5_000
 #: An application with at most this many slots starts and stops them in the order of their names.
 ORDERED_SLOTS_MAX: Final = 64
 
@@ -130,6 +132,7 @@ class ControlLoop:
         self._programs: dict[str, dict[str, SlotOutcome]] = {}
         self._queue: list[tuple[_Activity, str]] = []
         self._is_queue_sorted = True
+        self._unpredicted: set[str] = set()
         self._deadlines: list[tuple[float, Key]] = []
         self._busy: dict[_Activity, dict[str, None]] = {}
         self._move_order = MoveOrder()
@@ -362,6 +365,7 @@ class ControlLoop:
 
     def _enqueue(self, name: str) -> None:
         group = self._groups[name]
+        self._unpredicted.add(name)
         if not group.is_queued:
             group.is_queued = True
             heapq.heappush(self._queue, (self._queue_order(name), name))
@@ -375,10 +379,13 @@ class ControlLoop:
 
     # --- evaluation ------------------------------------------------------------------------
 
-    def advance(self, conciliation: ConciliationStrategy | None = None) -> list[SlotOutcome]:
+    def advance(
+        self, budget: int, conciliation: ConciliationStrategy | None = None
+    ) -> list[SlotOutcome]:
         """Re-evaluate marked and timed-out programs; return the changed and removed outcomes.
 
         Args:
+            budget: after this many slots, the other applications stay queued.
             conciliation: replaces the configured strategy during this call.
         """
         while self._deadlines and self._deadlines[0][0] <= self._clock.now:
@@ -393,7 +400,6 @@ class ControlLoop:
             self._queue = sorted((self._queue_order(name), name) for _, name in self._queue)
             self._is_queue_sorted = True
 
-        budget = SLOTS_PER_ITERATION
         while self._fill_queue() and budget > 0:
             _, name = heapq.heappop(self._queue)
             prediction = self._update_own_requirements(name)
@@ -425,10 +431,15 @@ class ControlLoop:
         for key in changed:
             if key not in self._groups[application_of(key[1])].dirty:
                 self._update_standing(key, self.get(key))
+
+        # An application that the budget has left in the queue was predicted in an earlier call.
+        shared = requirements.index.shared
+        names = {name for name in self._unpredicted & shared if self._groups[name].is_queued}
         for _ in range(ITERATIONS_MAX):
-            names = {name for _, name in self._queue} & requirements.index.shared
             if not sum(self._predict(name).has_changed for name in sorted(names)):
-                return
+                break
+            names = {name for _, name in self._queue} & shared
+        self._unpredicted.clear()
 
     def _update_own_requirements(self, name: str) -> _Prediction | None:
         """Do the same for the entries that only the application itself has, just before its turn.

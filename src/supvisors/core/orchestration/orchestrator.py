@@ -16,7 +16,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.control_loop.hosts import Hosts
-from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.loop import SLOTS_PER_COMMAND, SLOTS_PER_ITERATION, ControlLoop
 from supvisors.core.control_loop.slots import Slots
 from supvisors.core.deployment.deployments import Deployments
 from supvisors.core.deployment.standbys import Standbys
@@ -424,9 +424,11 @@ class Orchestrator:
             self.slots.ending = ending
             self._sender.clear()
             self.control_loop.mark_all()
-        self._reconcile()
+        self._reconcile(budget=SLOTS_PER_ITERATION)
 
-    def _reconcile(self, conciliation: ConciliationStrategy | None = None) -> None:
+    def _reconcile(
+        self, conciliation: ConciliationStrategy | None = None, budget: int = SLOTS_PER_COMMAND
+    ) -> None:
         self._changes.collect()
         self.control_loop.may_act &= self._table.is_writable
 
@@ -436,7 +438,7 @@ class Orchestrator:
             if self.desired.has_changes:
                 self._changes.collect()
 
-        if changed := self.control_loop.advance(conciliation):
+        if changed := self.control_loop.advance(budget, conciliation):
             self._sender.update(changed)
             self._scheduler.update(changed)
             self.views.update(changed)
