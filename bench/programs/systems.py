@@ -55,7 +55,7 @@ _COMMANDS: Final = (
     "pause",
     "resume",
 )
-_SUPERVISORCTL: Final = ("status", "tail {worker}", "restart {worker}")
+_SUPERVISORCTL: Final = ("status", "tail {worker}", "restart {worker}", "stop all", "start all")
 _PATHS: Final = ("status", "processes", "applications", "summary", "cluster/incidents", "/metrics")
 
 

@@ -636,6 +636,9 @@ class Agent:
             read_events=self._events.read_period,
             down_now=self._events.history.down_now,
             local_host=self._name(),
+            make_application_view=lambda name: self._router.complete_view(
+                self._core.application_view(name)
+            ),
         )
 
     def _explain(self, namespec: str) -> ProcessExplanation | None:

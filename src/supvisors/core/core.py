@@ -522,6 +522,13 @@ class Core:
         """
         return self._report.view(is_brief=True)
 
+    def application_view(self, name: str) -> ClusterView:
+        """Return the view for a command about one application, which is cheap in a large cluster.
+
+        It has no warnings, and only this application's `infos`, `intents` and `plans`.
+        """
+        return self._report.application_view(name)
+
     @property
     def revision(self) -> int:
         """A number that changes with the reconciler's outcomes, even if no event is published."""

@@ -360,12 +360,10 @@ class SelfReport:
 
     def view(self, *, is_brief: bool = False) -> ClusterView:
         """Return the whole cluster state, or with `is_brief` the part for `Core.brief_view`."""
-        master = self._leadership.master
-        vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
 
-        intents = views.intents(is_brief=is_brief)
+        intents = views.intents(views.irregular() if is_brief else self._processes.unsorted())
         findings = self._findings(intents)
         jobs = views.jobs()
         findings += job_findings(jobs, self._clock.wall_ns // NS_PER_S)
@@ -382,6 +380,36 @@ class SelfReport:
             views.irregular().union(filter(self._needs_counting, self._processes.unsorted()))
         )
 
+        return replace(
+            self._basic_view(listed),
+            infos=reports_on(counted),
+            notices=self._notices(findings),
+            plans=views.plans(),
+            intents=intents,
+            findings=tuple(findings),
+            jobs=jobs,
+            standbys=() if is_member else views.standbys.statuses(self._indispensable_voters()),
+            deployments=deployments,
+        )
+
+    def application_view(self, name: str) -> ClusterView:
+        """Return the part of the cluster state for `Core.application_view`."""
+        views = self._orchestrator.views
+        members = self._processes.members(name)
+        return replace(
+            self._basic_view(list(self._processes)),
+            infos=reports_on(in_order(members)),
+            plans=views.plans(name),
+            intents=views.intents(members),
+        )
+
+    def _basic_view(self, listed: Sequence[Process]) -> ClusterView:
+        """Return the statuses and the facts about the hosts, which need no diagnosis."""
+        master = self._leadership.master
+        vote = self._leadership.vote
+        is_member = self._directors.is_member
+        views = self._orchestrator.views
+
         running: defaultdict[str, int] = defaultdict(int)
         for process in self._processes.unsorted():
             running[process.group] += process.running_count
@@ -392,15 +420,12 @@ class SelfReport:
             addresses=self.addresses(),
             applications=tuple(self._publisher.applications()),
             processes=tuple(each.status for each in listed if each.status is not None),
-            infos=reports_on(counted),
+            infos=(),
             conflicts=tuple(sorted(process.namespec for process in self._processes.conflicts)),
             dropped=tuple(sorted(self._membership.dropped.items())),
-            notices=self._notices(findings),
             fences=self._membership.fences.all(),
             epoch=vote.epoch if vote is not None else 0,
             local=self._local.name,
-            plans=views.plans(),
-            intents=intents,
             has_quorum=master is not None if is_member else self._coordinator.has_quorum,
             absences=self._absences.all(),
             rules=tuple(self._rules()),
@@ -416,13 +441,9 @@ class SelfReport:
             running=running,
             health=self._processes.health(),
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
-            findings=tuple(findings),
-            jobs=jobs,
             floating_addresses=self._orchestrator.slots.floating_addresses.current(),
-            standbys=() if is_member else views.standbys.statuses(self._indispensable_voters()),
             rules_timestamp=self._orchestrator.rules.stored.timestamp,
             versions=tuple(self._versions()),
-            deployments=deployments,
             is_current=views.is_current,
             suspensions=views.suspensions.current(),
             default_fence_s=self._processes.default_fence_s,

@@ -38,7 +38,7 @@ def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
         event.apply(cluster, host)
         cluster.wait_until_settled()
         cluster.wait_for_examples(audit)
-        cluster.wait_for_end_of_alerts()
+        cluster.wait_for_end_of_alerts(event.warning_s)
     except AssertionError as error:
         errors.append(str(error) if target else f"before the event: {error}")
     return _report(cluster, name, target, begin_s, errors)

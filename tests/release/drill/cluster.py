@@ -89,7 +89,7 @@ class DrillCluster:
             lambda: "; ".join(self.audit().failures(before)),
         )
 
-    def wait_for_end_of_alerts(self) -> None:
+    def wait_for_end_of_alerts(self, warning_s: float = 0) -> None:
         """Wait until the receiver has had no open alert for a few seconds."""
         messages = self.pager.messages
 
@@ -97,7 +97,8 @@ class DrillCluster:
             return not open_alerts(messages) and not self.pager.since(time.monotonic() - STEADY_S)
 
         # Some warnings are shown for a minute after their cause.
-        wait_for(is_quiet, lambda: f"the end of {open_alerts(messages)}", 2 * RECOVERY_S, PERIOD_S)
+        limit_s = warning_s + 2 * RECOVERY_S
+        wait_until(is_quiet, lambda: f"the end of {open_alerts(messages)}", limit_s)
 
     def service_host(self) -> Host:
         """Return the host that runs the service, according to the process tables."""

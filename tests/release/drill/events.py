@@ -20,6 +20,7 @@ from functools import partial
 import psutil
 
 from supvisors.domain.rules import MOVE_AFTER_S
+from supvisors.domain.runs import STABLE_S
 from tests.release.drill.cluster import RECOVERY_S, DrillCluster, wait_until
 from tests.release.drill.observer import UNIT_CGROUP, copies_on
 from tests.support.debian.hosts import Host
@@ -43,6 +44,7 @@ class Event:
 
     Attributes:
         faulty: the programs that the fault hits, or none if it hits a whole host.
+        warning_s: how long its host is reported as an unfit standby after the repair.
         is_harmless: the event fails if any other program is restarted.
         loses_no_request: the event fails if the client gets any error.
         must_alert: the fault always lasts long enough for an alarm or a warning.
@@ -54,6 +56,7 @@ class Event:
     apply: Callable[[DrillCluster, Host], None]
     prepare: Callable[[DrillCluster], None] = lambda _: None
     faulty: tuple[str, ...] = ()
+    warning_s: float = 0
     is_harmless: bool = False
     loses_no_request: bool = False
     must_alert: bool = True
@@ -380,8 +383,8 @@ DEFAULT_EVENTS = {
         for name, is_master in (("power-cut-follower", False), ("power-cut-master", True))
     },
     "pause": Event(pause_host),
-    "frozen-supervisord": Event(frozen_supervisord),
-    "hung-log-disk": Event(hung_log_disk),
+    "frozen-supervisord": Event(frozen_supervisord, warning_s=STABLE_S),
+    "hung-log-disk": Event(hung_log_disk, warning_s=STABLE_S),
     "partition": Event(partition),
     "crash": Event(
         partial(send_signal, program="celery", number=signal.SIGKILL),

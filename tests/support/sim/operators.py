@@ -512,4 +512,5 @@ def _context(agent: Agent) -> handlers.CommandContext:
         ),
         rules_checker=_RulesFile(agent.host),
         may_run_unreported=agent.core.may_run_unreported,
+        make_application_view=agent.core.application_view,
     )

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.agent.handlers.rules_apply import adopt_rules, apply_rules
+from supvisors.agent.handlers.rules_apply import adopt_rules, apply_rules, check_sections
 from supvisors.agent.stored_rules.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.core.view import Intent
@@ -84,8 +85,11 @@ def test_different_rules_are_no_configuration_error_while_a_host_joins(
     context = replace(context_for(view), rules_checker=source_with_file(""))
     section = Section("group:shop", "shop.conf", 1, {"failover": ("together", 2)})
     with pytest.raises(CommandRejectedError) as raised:
-        adopt_rules(context, {"shop": (section,)})
+        check_sections(context, {"rack1": json.dumps({"shop": (section,)})})
     assert raised.value.fault == fault
+
+    # A follower may already use the first stored rules, so an adoption is left to the master.
+    assert adopt_rules(context, {"shop": (section,)}) is not None
 
 
 def test_a_reversal_restores_the_rule_options_and_keeps_xml_rules_applied_meanwhile() -> None:

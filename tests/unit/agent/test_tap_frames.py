@@ -110,6 +110,7 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
         },
         "permit_socket": "supvisors-permits-0a",
         "is_guard_started": True,
+        "takes_changes": True,
     }
     hello = decode_stream(plugin.frame({"type": "hello", **content}))
     assert isinstance(hello, HelloFrame)

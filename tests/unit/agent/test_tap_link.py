@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -28,13 +29,15 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.model import ProcessState
-from supvisors.domain.runs import Instructions, ProcessCause
+from supvisors.domain.runs import GroupRule, Instruction, Instructions, ProcessCause
+from supvisors.supervision.run_json import instructions_from_json
 from tests.support.agent.tapserver import (
     BOOT,
     Agent,
     Tap,
     async_test,
     event,
+    hello,
     linked,
     snapshot,
     tap_and_agent,
@@ -548,3 +551,25 @@ async def test_only_the_latest_instructions_are_sent_and_precede_the_next_comman
         assert await commands.line() == {"type": "beat"}
         agent.link.instruct(Instructions(501))
         assert (await commands.line())["instructions"]["timestamp"] == 501
+
+
+@async_test
+async def test_plugin_that_takes_changes_gets_only_the_changed_programs(path: str) -> None:
+    db, web = Instruction("shop:db"), Instruction("shop:web")
+    first = Instructions(1, programs=(db, web), group_rules=(GroupRule("shop", True, False),))
+    second = replace(first, timestamp=2, programs=(db, replace(web, is_disabled=True)))
+
+    async with tap_and_agent(path) as (tap, agent):
+        opening = asyncio.ensure_future(agent.link.open())
+        (await tap.opened["stream"].get()).send_frames(hello() | {"takes_changes": True})
+        commands, _ = await asyncio.gather(tap.commands(), opening)
+
+        lines = []
+        for each in (first, second, replace(second, programs=(db,))):
+            agent.link.instruct(each)
+            lines.append(await commands.line())
+
+    assert [each["type"] for each in lines] == ["instructions", "changes", "instructions"]
+    changes = instructions_from_json(lines[1]["instructions"])
+    assert [each.namespec for each in changes.programs] == ["shop:web"]
+    assert first.with_changes(changes) == second

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence, Set
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from typing import Generic, Protocol, TypeVar, overload
 
 from supvisors.api.results import ClusterBody, ControlBody
@@ -25,7 +25,7 @@ from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
-from supvisors.domain.model import AddressStatus
+from supvisors.domain.model import AddressStatus, application_of
 from supvisors.domain.rules import ConciliationStrategy, ExtraArgs, ProcessRule, StartingStrategy
 from supvisors.domain.runs import ProgramKind
 from supvisors.domain.sections import GroupSections
@@ -176,6 +176,7 @@ class CommandContext:
         may_run_unreported: see `Core.may_run_unreported`.
         read_events: see `read_period`.
         down_now: the applications that were Down in the latest sample of their health.
+        make_application_view: see `Core.application_view`.
     """
 
     make_view: Callable[[], ClusterView]
@@ -200,6 +201,18 @@ class CommandContext:
     read_events: Callable[[int, int | None], Awaitable[PeriodEvents]] = _no_events
     down_now: Sequence[str] = ()
     local_host: str = ""
+    make_application_view: Callable[[str], ClusterView] | None = None
+
+    def about(self, named: str) -> CommandContext:
+        """Return a context with a view that suffices to start or stop the processes of a namespec.
+
+        `supervisorctl start all` makes one such call for each process.
+        """
+        group = application_of(named)
+        # Only the warnings explain why a group with rule options is not managed.
+        if self.make_application_view is None or not self.rules.is_managed(group):
+            return self
+        return replace(self, make_view=partial(self.make_application_view, group))
 
     @cached_property
     def view(self) -> ClusterView:

@@ -274,6 +274,7 @@ def start_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred[bool]:
     """Start processes on the hosts that their rules and the strategy select."""
+    context = context.about(named)
     return _start(StartPrograms, context, strategy, _startable(context, named), extra_args, wait)
 
 
@@ -310,6 +311,7 @@ def restart_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred[bool]:
     """Stop processes on all hosts, then start them where their rules and the strategy select."""
+    context = context.about(named)
     targets = _restartable(context, named)
     return _start(RestartPrograms, context, strategy, targets, extra_args, wait)
 
@@ -335,6 +337,7 @@ def _start(
 
 def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bool]:
     """Stop processes on every host where they run."""
+    context = context.about(named)
     check_stop_lasts(context, named)
     targets = namespecs_of(_unordered(context, named))
     _check_not_internal(targets)

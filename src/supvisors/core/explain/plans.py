@@ -184,13 +184,17 @@ class Plans:
             command = cause_texts.command_facts(plan.cause, plan.targets)
         self._outbox.note(reason, *facts, level="debug", code=code, unlogged=origin + command)
 
-    def statuses(self, describe_entry: Callable[[str], str]) -> tuple[PlanStatus, ...]:
+    def statuses(
+        self, describe_entry: Callable[[str], str], application: str = ""
+    ) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, grouped by command or event, sorted by ID.
 
         Args:
             describe_entry: returns a phrase for the state of an entry of `requires`.
+            application: the only one to consider, or '' for all.
         """
-        statuses = (_status(plan, describe_entry) for plan in self._plans.values())
+        plans = (each for each in self._plans.values() if application in ("", each.application))
+        statuses = (_status(plan, describe_entry) for plan in plans)
         return tuple(sorted(statuses, key=lambda each: each.plan_id))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -325,10 +325,10 @@ class Views:
                 if len(places := Homes(self.cluster(), application, slots).occupied()) > 1:
                     yield name, places
 
-    def plans(self) -> tuple[PlanStatus, ...]:
-        """Return the starts and stops in progress, by ID."""
+    def plans(self, application: str = "") -> tuple[PlanStatus, ...]:
+        """Return the starts and stops in progress, of one application or of all, by ID."""
         describe_entry = self._control_loop.requirements.describe
-        return self._plans.statuses(describe_entry) if self.is_current else ()
+        return self._plans.statuses(describe_entry, application) if self.is_current else ()
 
     def irregular(self) -> set[Process]:
         """Return the processes that are changing, have failed, or may be stopped or disabled."""
@@ -337,12 +337,8 @@ class Views:
         found = set(filter(None, map(self._processes.find, names)))
         return found.union(*map(self._processes.members, held))
 
-    def intents(self, *, is_brief: bool = False) -> tuple[Intent, ...]:
-        """Return the operators' stops, starts, disables and drains that still apply, sorted.
-
-        Args:
-            is_brief: starts may be left out, so that regular processes cost nothing.
-        """
+    def intents(self, processes: Iterable[Process]) -> tuple[Intent, ...]:
+        """Return the drains, and the stops, starts and disables of some processes, sorted."""
         records = list(self._desired)
         found = [
             _intent(record.stop, record.address, "drained")
@@ -350,7 +346,7 @@ class Views:
             if not record.name and record.is_stopped
         ]
         named = {record.name for record in records}
-        for process in self.irregular() if is_brief else self._processes.unsorted():
+        for process in processes:
             name = process.namespec
             if process.managed:
                 found += self._intents_of(name)

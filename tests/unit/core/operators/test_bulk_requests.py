@@ -226,3 +226,17 @@ def test_the_start_of_any_process_explains_why_none_started(
     assert response.fault == fault
     assert text in response.text
     assert cluster.run_for(2) == []
+
+
+def test_view_of_one_application_has_its_part_of_the_whole_view() -> None:
+    rules = dict.fromkeys(("mail:smtp", "shop:db", "shop:web"), ProcessRule(start_sequence=1))
+    cluster = ManagedCluster(rules)
+    cluster.set_intent("disabled", "mail:smtp", "shop:web")
+    whole = cluster.core.view()
+    own = cluster.core.application_view("shop")
+
+    assert own.processes == whole.processes
+    assert own.intents == tuple(each for each in whole.intents if each.name.startswith("shop:"))
+    assert own.plans == tuple(each for each in whole.plans if each.application == "shop")
+    assert own.infos == tuple(each for each in whole.infos if each.info.group == "shop")
+    assert all((own.intents, own.plans, own.infos))

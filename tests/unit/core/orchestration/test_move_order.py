@@ -6,11 +6,13 @@ import cProfile
 import pstats
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from itertools import accumulate
 from typing import Any
 
 import pytest
 
 from supvisors.core.reconciler.model import State
+from supvisors.core.reconciler.move_order import MOVES_MAX
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.model import application_of
 from supvisors.domain.process_info import DEFAULT_TIMING
@@ -113,12 +115,64 @@ def test_move_leaves_a_client_alone_that_it_does_not_name() -> None:
     assert cluster.run_for(2) == stops("store:db") + starts("store:db")
 
 
-def test_unrelated_application_does_not_move_while_a_client_is_down() -> None:
+def test_unrelated_chains_move_together_and_each_keeps_its_order() -> None:
     rules = {"a:db": service(), "m:mail": service("x"), "x:relay": service(), "z:web": service("a")}
     cluster = running(rules)
-    first = stops("z:web", "a:db") + starts("a:db", "z:web")
-    second = stops("m:mail", "x:relay") + starts("x:relay", "m:mail")
-    assert drain(cluster) == second + first
+    cluster.ask_master("drain", "beta")
+    done = cluster.run_for(2)
+    assert done[:2] == stops("m:mail", "z:web")
+    for client, entry in (("z:web", "a:db"), ("m:mail", "x:relay")):
+        own = [each for each in done if each.split()[1] in (client, entry)]
+        assert own == stops(client, entry) + starts(entry, client)
+
+
+@KINDS
+def test_unrelated_applications_move_together_up_to_a_limit(kind: ApplicationRule) -> None:
+    names = [f"app{number:02}:web" for number in range(MOVES_MAX + 3)]
+    cluster = running(dict.fromkeys(names, service()), kind)
+    cluster.ask_master("drain", "beta")
+
+    down = list(accumulate(1 if each.startswith("stop") else -1 for each in cluster.run_for(3)))
+    assert max(down) == MOVES_MAX
+    assert {cluster.where(name) for name in names} == {("gamma",)}
+
+
+def test_slow_application_does_not_hold_up_those_that_wait_for_the_limit() -> None:
+    slow, *others = [f"app{number:02}:web" for number in range(MOVES_MAX + 3)]
+    cluster = running(dict.fromkeys([slow, *others], service()), slow=(slow,))
+    cluster.mute.add(slow)
+    cluster.ask_master("drain", "beta")
+    cluster.run_for(3)
+    assert {cluster.where(name) for name in others} == {("gamma",)}
+
+
+@KINDS
+def test_applications_that_need_room_do_not_stop_for_the_same_room(kind: ApplicationRule) -> None:
+    rules = dict.fromkeys(("a:web", "b:web"), service(expected_loading=40))
+    cluster = running(
+        rules | {"base:load": service(addresses=("gamma",), expected_loading=40)}, kind
+    )
+    assert drain(cluster) == stops("a:web") + starts("a:web")
+
+
+def test_applications_with_different_start_sequences_move_in_turn() -> None:
+    rules = {"db:db": service(), "shop:web": service()}
+    cluster = ManagedCluster(rules, {"shop": ApplicationRule(2)})
+    cluster.run_for(2)
+    assert drain(cluster) == [
+        *stops("db:db"),
+        *starts("db:db"),
+        *stops("shop:web"),
+        *starts("shop:web"),
+    ]
+
+
+def test_application_that_fails_on_its_new_host_returns_while_the_others_stay() -> None:
+    cluster = running(dict.fromkeys(("a:web", "b:web", "c:web"), service(required=True)))
+    cluster.answers["b:web at gamma"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.ask_master("drain", "beta")
+    cluster.run_for(5)
+    assert [cluster.where(f"{name}:web") for name in "abc"] == [("gamma",), ("beta",), ("gamma",)]
 
 
 def test_client_moves_alone_if_its_entry_fits_nowhere_else() -> None:
@@ -271,3 +325,8 @@ def test_cost_of_a_drain_is_linear_in_the_number_of_clients() -> None:
 def test_drain_is_accepted_after_a_few_evaluations_of_each_application() -> None:
     cluster = _databases_with_workers(4)
     assert _reconciliations(lambda: cluster.ask_master("drain", "beta")) <= 8 * 4
+
+
+def test_prediction_of_an_application_with_its_own_entries_serves_as_its_evaluation() -> None:
+    cluster = _databases_with_workers(1)
+    assert _reconciliations(lambda: cluster.report_states("g0:worker", "beta", S.STOPPING)) == 2

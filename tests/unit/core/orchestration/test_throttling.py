@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.peer_rpc import LOAD_PER_ADDRESS
+from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.reconciler.model import PENDING_MAX, PENDING_RESERVE
 from supvisors.domain.rules import ApplicationRule, ProcessRule, RunningFailureStrategy
+from tests.support.core.commands import command_for
 from tests.support.core.managed import ManagedCluster
 
 PEERS = tuple(f"h{number}" for number in range(9))
@@ -60,3 +62,14 @@ def test_failovers_do_not_wait_behind_a_mass_start(host_count: int) -> None:
     assert sorted(cluster.execute_all()) == sorted(
         f"start {name} at {PEERS[0]}" for name in services
     )
+
+
+def test_command_for_many_applications_is_evaluated_in_several_iterations() -> None:
+    names = [f"app{n}:p{k}" for n in range(40) for k in range(10)]
+    cluster = ManagedCluster(dict.fromkeys(names, ProcessRule(start_sequence=1)))
+    cluster.run_for(2)
+
+    # The core gets no `Wake` in between, so this is the work of one iteration.
+    cluster.core.handle(cluster.now, MasterRequest(1, command_for("stop_all_applications"), True))
+    assert 0 < len(cluster.core.view().plans) < 30
+    assert cluster.core.deadline() == cluster.now
