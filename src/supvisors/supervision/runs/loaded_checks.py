@@ -6,9 +6,9 @@ socket. It cannot wait for the agent, which alone validates and runs the checks.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
-from supvisors.domain.immutable import replace
 from supvisors.domain.runs import Instruction
 from supvisors.domain.sections import LoadedChecks, check_arguments
 

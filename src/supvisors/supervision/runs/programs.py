@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
-from supvisors.domain.immutable import replace
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     PROGRAMS_MAX,

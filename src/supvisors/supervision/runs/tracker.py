@@ -11,9 +11,9 @@ asks before each start, reports what happens to the processes, and publishes the
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
+from dataclasses import replace
 from typing import Final, Literal
 
-from supvisors.domain.immutable import replace
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     ENDED_RUNS_MAX,
