@@ -895,3 +895,17 @@ def test_later_program_need_not_wait_for_an_earlier_one_that_no_longer_fits_on_a
     history.run("office:desk", "alpha", 5.01, 50, Ending.COMPLETED)
     history.run(DB, "alpha", 51)
     assert history.violations() == set()
+
+
+@pytest.mark.parametrize(
+    ("ending", "is_owed"), [(Ending.SHUT_DOWN, False), (Ending.POWER_LOST, True)]
+)
+def test_service_waits_for_a_vanished_host_only_after_a_shutdown_broke_the_quorum(
+    ending: Ending, is_owed: bool
+) -> None:
+    history = Builder({"shop:web": rule()}, quorum=None)
+    history.run("shop:web", "alpha", 1, 50, Ending.POWER_LOST)
+    history.take_down("beta", 30, 100, ending)
+    history.take_down("gamma", 40, 100, ending)
+    history.take_down("alpha", 50)
+    assert ("availability/down" in history.violations()) == is_owed

@@ -91,7 +91,7 @@ def _is_owed(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> b
     if not slot.stopped.certainly_cleared(at_s) or slot.may_be_held(at_s):
         return False
     alive = slot.alive(at_s)
-    if _awaits_slow_stop(cluster, causes, slot, at_s):
+    if _awaits_slow_stop(cluster, causes, slot, at_s) or _awaits_confirm_off(cluster, slot, at_s):
         return False
     if len(alive) > 1:
         return cluster.resolves_by_default(slot, alive)
@@ -106,6 +106,33 @@ def _is_owed(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> b
     if may_stay_for_good(cluster, slot, at_s):
         return False
     return not may_be_given_up(cluster, slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
+
+
+def _awaits_confirm_off(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
+    """Return whether an application's host vanished after a shutdown had broken the quorum.
+
+    The host then had a standing permit, so only `resume --confirm-off` replaces its programs.
+    """
+    history = cluster.history
+    members = cluster.members(slot.application) if cluster.is_colocated(slot) else [slot]
+    for run in filter(None, (each.last_ended(at_s) for each in members)):
+        faults = [each for each in history.faults if each.start_s <= run.end_s < each.end_s]
+        if not any(f.hosts == (run.host,) and at_s < f.end_s for f in faults):
+            continue
+
+        voters = history.voters_at(run.end_s)
+        others = [each for each in faults if each.hosts != (run.host,)]
+        away = {f.hosts[0] for f in others if len(f.hosts) == 1}
+        has_shut_down = any(
+            each.ending is Ending.SHUT_DOWN and (each.host,) == f.hosts and each.end_s == f.start_s
+            for each in history.installations
+            for f in others
+            if each.host in voters
+        )
+        is_broken = len(set(voters) - away) < cluster.configuration.quorum_of(voters)
+        if run.ending is Ending.POWER_LOST and has_shut_down and is_broken:
+            return True
+    return False
 
 
 def _awaits_slow_stop(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
