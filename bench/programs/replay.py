@@ -61,7 +61,7 @@ def _fill_journal(state: Path, count: int) -> None:
         for number in range(first, min(first + _BATCH, count + 1)):
             source = "alpha", "0123456789abcdef", number
             body = {"name": f"worker{number % 500}", "group": "shop", "state": 20, "pid": number}
-            body |= {"now": now_ms, "expected": True, "address": "alpha", "extra_args": ""}
+            body |= {"now": now_ms // 1000, "expected": True, "address": "alpha"}
             data = json.dumps(body).encode()
             journal.add(
                 source, now_ms, partial(encode_record, source=source, facts=None, data=data)

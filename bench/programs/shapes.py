@@ -56,7 +56,7 @@ class Shape:
 
         server = f"server{number}"
         port = self.ports[number]
-        check = f"tcp=%(host)s:{port}"
+        check = f"tcp=%(ENV_{ADDRESS})s:{port}"
         workers = [f"worker{number}_{index}" for index in range(1, self.group_size)]
         return (
             f"[group:app{number}]\nprograms = {server},{','.join(workers)}\nfailover = together\n"

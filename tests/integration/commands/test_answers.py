@@ -81,8 +81,9 @@ def test_commands_answer_first_during_an_operators_work(hosts: LiveCluster, tmp_
     assert "run 'supvisors start shop:db'" in wait_answer(hosts, "why shop", r"shop is down\.\n")
     answer(hosts, "start shop:db")
 
-    moved, result = answer(hosts, "drain alpha").splitlines()
+    moved, data, result = answer(hosts, "drain alpha").splitlines()
     assert moved == "shop now runs on beta"
+    assert data.startswith("local data stays on alpha")
     assert result.startswith("alpha is drained")
 
     port = hosts.by_name["beta"].event_port

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 import click
-from rich.text import Text
 
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
@@ -28,7 +27,7 @@ from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.cursor_file import CursorFile
 from supvisors.cli.show.event_stream import Emit, EventQuery, show_events
 from supvisors.cli.show.json_lines import print_json
-from supvisors.cli.show.show import clock_text, line
+from supvisors.cli.show.show import clock_text, columns
 from supvisors.cli.show.streaming import (
     address_option,
     application_option,
@@ -206,7 +205,7 @@ def _open_cursor_file(path: str, headers: tuple[str, ...]) -> CursorFile:
 def _line_printer() -> Emit:
     console = EventConsole()
     return lambda notification: console.print_line(
-        line(notification.body, clock_text(), notification.facts)
+        *columns(notification.body, clock_text(), notification.facts)
     )
 
 
@@ -215,7 +214,9 @@ def _past_line_printer() -> Emit:
     console = EventConsole()
 
     def emit(notification: Status | Event) -> None:
-        console.print_line(line(notification.body, date_text(notification.t), notification.facts))
+        console.print_line(
+            *columns(notification.body, date_text(notification.t), notification.facts)
+        )
 
     return emit
 
@@ -225,12 +226,14 @@ def _show_past_with_history(query: EventQuery, conf: str | None, about: Sequence
     assert query.since is not None
     console = EventConsole()
     history_printer = InterleavedHistory(
-        conf, query.since, lambda text: console.print_line(Text(text)), about
+        conf, query.since, lambda text: console.print_line((text, "")), about
     )
 
     def emit(notification: Status | Event) -> None:
         history_printer.before(notification.t)
-        console.print_line(line(notification.body, date_text(notification.t), notification.facts))
+        console.print_line(
+            *columns(notification.body, date_text(notification.t), notification.facts)
+        )
 
     status = show_events(query, emit, shows_losses=False)  # the history lists them
     with suppress_broken_pipe():

@@ -59,6 +59,8 @@ def print_new_hosts(agent: AgentClient, moved: Collection[str], left: Collection
         for application, names in hosts.items():
             if names:
                 print(printable(f"{application} now runs on {listed(sorted(names))}"))
+        if left and any(hosts.values()):
+            print(printable(f"local data stays on {listed(left)}, unless an init job fetches it"))
         for host, processes in staying.items():
             if processes:
                 print(printable(f"still running on {host}: {listed(processes)}"))

@@ -40,12 +40,16 @@ class EventConsole(Console):
         for text, style, control in super().render(renderable, options):
             yield Segment(text if control else printable_lines(text), style, control)
 
-    def print_line(self, text: Text) -> None:
-        """Print one line of a stream. Rich's layout would take most of the time of a replay."""
-        if self.is_terminal:
-            self.print(text)
-        else:
-            print(printable_lines(text.plain), file=self.file, flush=True)
+    def print_line(self, *parts: tuple[str, str]) -> None:
+        """Print one line of a stream, given as texts with their styles, and flush it."""
+        if self.color_system is not None:
+            self.print(Text.assemble(*parts))
+            return
+
+        # Rich's layout would take most of the time of a long replay.
+        file = self.file
+        file.write(printable_lines("".join([text for text, _ in parts])) + "\n")
+        file.flush()
 
     def on_broken_pipe(self) -> None:
         """Let the command handle a closed pipe. By default, Rich would exit with status 1."""

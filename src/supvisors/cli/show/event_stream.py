@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+import time
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -43,6 +44,8 @@ Emit = Callable[[Status | Event], None]
 EmitNotice = Callable[[Lost | Survived | Gap | Missed], None]
 #: How often the cursor file is updated while no line is printed.
 SAVE_PERIOD_S: Final = 1.0
+#: How long the events are printed before the event loop gets a turn.
+_BUSY_MAX_S: Final = 0.01
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +176,7 @@ async def _print_stream(
     notice = asyncio.get_running_loop().call_later(HINT_DELAY_S, print_notice, silence)
     shown = 0
     malformed = 0
+    yield_s = 0.0
     progress.save()
     notifications = stream if query.follow else stream.history()
     async for notification in notifications:
@@ -184,7 +188,9 @@ async def _print_stream(
         progress.save(notification)
         if shown == query.count:
             return
-        await asyncio.sleep(0)  # a flood of events must not delay Ctrl-C or --seconds
+        if time.monotonic() >= yield_s:  # a flood of events must not delay Ctrl-C or --seconds
+            await asyncio.sleep(0)
+            yield_s = time.monotonic() + _BUSY_MAX_S
     progress.save()
 
 

@@ -48,17 +48,21 @@ def show(console: Console, frames: Sequence[bytes]) -> None:
 
 def line(body: Body, clock: str, facts: ProcessFacts | None = None) -> Text:
     """Format an event in columns: the time `clock`, message type, subject, state and details."""
+    return Text.assemble(*columns(body, clock, facts))
+
+
+def columns(body: Body, clock: str, facts: ProcessFacts | None) -> tuple[tuple[str, str], ...]:
+    """Return the parts of `line`, each with its style."""
     subject = _subject(body)
     details = _details(body)
     if isinstance(body, ProcessEvent) and facts is not None and facts.cause == CauseCode.CRASH:
         details += f": {facts.reason}"
     style = BAD if _is_failure(body) else STYLES.get(body.state.name, BUSY)
-    return Text.assemble(
+    return (
         (f"{clock}  ", QUIET),
-        f"{header_of(body):{_HEADER_WIDTH}}  ",
-        f"{printable(subject):{_SUBJECT_WIDTH}}  ",
+        (f"{header_of(body):{_HEADER_WIDTH}}  {printable(subject):{_SUBJECT_WIDTH}}  ", ""),
         (f"{body.state.name:{_STATE_WIDTH if details else 0}}", style),
-        f"  {printable(details)}" if details else "",
+        (f"  {printable(details)}" if details else "", ""),
     )
 
 
