@@ -178,7 +178,7 @@ bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare 
 	@sh $(SETUP) failover
 	@$(BIN)/python -m bench.failover $(ARGS)
 
-bench-programs: $(DEV)  ## time every interface with 50 and 500 programs, beside plain Supervisor (needs Chromium; six minutes)
+bench-programs: $(DEV)  ## time every interface with 50 and 500 programs, beside plain Supervisor (needs Chromium; four minutes)
 	$(BIN)/python -m bench.programs $(ARGS)
 
 thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers: launches and failovers (seven minutes on a fast machine)
