@@ -17,7 +17,7 @@ from supvisors.core.explain.diagnosis import (
     stalled_supervisords,
     why_no_master,
 )
-from supvisors.core.explain.drains import drain_warnings
+from supvisors.core.explain.drains import drain_warnings, failed_drain_warnings
 from supvisors.core.explain.health import ranked_warnings
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.explain.pauses import pause_warnings
@@ -373,6 +373,8 @@ class SelfReport:
         if not is_member:  # it sees only a part of the hosts
             up = (each.name for each in self._addresses if each.state is AddressState.RUNNING)
             findings += map(Finding, drain_warnings(intents, up))
+            hosts, loop = self._orchestrator.slots.hosts, self._orchestrator.control_loop
+            findings += map(Finding, failed_drain_warnings(intents, hosts, loop.of_host))
 
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)

@@ -1,10 +1,14 @@
-"""The warning that drains have left no host for programs."""
+"""The warnings that a drain has failed, or that drains have left no host for programs."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
+from supvisors.core.reconciler.model import Host, SlotOutcome
+from supvisors.core.reconciler.returns import has_returned
 from supvisors.core.view import Intent
+from supvisors.domain.model import application_of
+from supvisors.domain.name_lists import listed
 from supvisors.domain.notice import Notice
 
 
@@ -21,3 +25,25 @@ def drain_warnings(intents: Iterable[Intent], running: Iterable[str]) -> Iterato
             "every running host is drained, so no managed program can start or fail over",
             "run 'supvisors undrain HOST' for a host that may run programs",
         )
+
+
+def failed_drain_warnings(
+    intents: Iterable[Intent],
+    hosts: Mapping[str, Host],
+    outcomes_of: Callable[[str], Iterable[SlotOutcome]],
+) -> Iterator[Notice]:
+    """Yield a warning for each drained host to which programs have returned.
+
+    Only the operator who ran the drain has seen its error, and a colleague may reboot the host.
+    """
+    for name in (each.name for each in intents if each.wanted == "drained" and each.name in hosts):
+        slots = (outcome.slot for outcome in outcomes_of(name) if outcome.slot.live_runs)
+        returned = [slot for slot in slots if slot.run and slot.run.address == name]
+        names = {application_of(s.namespec) for s in returned if has_returned(s, hosts[name])}
+        if names:
+            yield Notice(
+                "drain_failed",
+                f"{name} is drained, but runs {listed(sorted(names))} again after a failed move",
+                f"do not switch {name} off; repair the other hosts, and undrain and drain it again",
+                subject=f"host:{name}",
+            )

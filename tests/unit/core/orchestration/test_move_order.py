@@ -175,6 +175,23 @@ def test_application_that_fails_on_its_new_host_returns_while_the_others_stay() 
     assert [cluster.where(f"{name}:web") for name in "abc"] == [("gamma",), ("beta",), ("gamma",)]
 
 
+def test_drained_host_to_which_an_application_has_returned_is_reported_until_the_undrain() -> None:
+    def warnings() -> list[str]:
+        return [each.title for each in cluster.core.view().notices if each.code == "drain_failed"]
+
+    cluster = running(dict.fromkeys(("a:web", "b:web"), service(required=True)))
+    cluster.answers["b:web at gamma"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.ask_master("drain", "beta")
+    assert warnings() == []
+
+    cluster.run_for(5)
+    cluster.run_for(700)
+    assert warnings() == ["beta is drained, but runs b again after a failed move"]
+
+    cluster.ask_master("undrain", "beta")
+    assert warnings() == []
+
+
 def test_client_moves_alone_if_its_entry_fits_nowhere_else() -> None:
     cluster = running({"shop:web": service("store"), "store:db": service(addresses=("beta",))})
     assert drain(cluster) == stops("shop:web") + starts("shop:web")
