@@ -187,7 +187,7 @@ class Database(JournalReader):
         with as_corruption(), self._transaction():
             self._put_newest("crash", crashes)
             self._put_newest("command", commands)
-            self._put("happening", [entry.row() for entry in history])
+            self._put("INSERT INTO happening", [entry.row() for entry in history])
             for is_process in {entry.kind == PROCESS_KIND for entry in history}:
                 self._db.execute(
                     "DELETE FROM happening WHERE (kind GLOB ?1) = ?2 AND rowid <= (SELECT rowid "
@@ -219,7 +219,8 @@ class Database(JournalReader):
             bound = self.first_since(oldest_ms)
             if self._used_bytes() > bytes_max:
                 bound = max(bound, first + int((last - first + 1) * TRIM_FRACTION) + 1)
-            for table in ("happening", "command", "crash"):
+            self._db.execute("DELETE FROM happening WHERE t < ?", (oldest_ms,))
+            for table in ("command", "crash"):
                 self._db.execute(f"DELETE FROM {table} WHERE t < ?", (oldest_ms,))
             # Keep the last row, because it records the highest sequence number.
             bound = min(bound, last)
@@ -234,17 +235,17 @@ class Database(JournalReader):
 
     # --- helpers ---------------------------------------------------------------------------
 
-    def _put(self, table: str, rows: Sequence[tuple[object, ...]]) -> None:
-        """Add rows to a table. They replace those with the same unique columns."""
+    def _put(self, statement: str, rows: Sequence[tuple[object, ...]]) -> None:
+        """Write rows, given the part of the SQL statement before its values."""
         for chunk in _chunks(rows):
             values = ",".join([f"({','.join('?' * len(chunk[0]))})"] * len(chunk))
             parameters = list(chain.from_iterable(chunk))
-            self._db.execute(f"REPLACE INTO {table} VALUES {values}", parameters)
+            self._db.execute(f"{statement} VALUES {values}", parameters)
 
     def _put_newest(self, table: str, rows: Sequence[tuple[object, ...]]) -> None:
         """Add rows to a table, and delete its oldest beyond `HISTORY_ENTRIES_MAX`."""
         if rows:
-            self._put(table, rows)
+            self._put(f"REPLACE INTO {table}", rows)
             self._db.execute(
                 f"DELETE FROM {table} WHERE rowid <= "
                 f"(SELECT rowid FROM {table} ORDER BY rowid DESC LIMIT ?, 1)",
