@@ -208,6 +208,8 @@ class SectionWatch:
 
         since_s = time.monotonic() - ADOPTION_RETRY_S
         due = [name for name in new if self._attempts.get(name, (since_s,))[0] <= since_s]
+
+        # A group that was rejected before would only make the others' batch fail again.
         invalid = {name for name, (_, error) in self._attempts.items() if error}
         batches = [[name] for name in due if name in invalid]
         if others := [name for name in due if name not in invalid]:

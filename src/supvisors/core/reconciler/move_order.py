@@ -100,9 +100,10 @@ class _Demand:
 
     def excludes(self, other: _Demand) -> bool:
         return (
+            # No chain orders them if they require each other, or if the entry has replicas.
             self.name in other.required
             or other.name in self.required
-            # The later one may need the earlier one in order to start, without saying so.
+            # The later one may need the earlier one in order to start, even without `requires`.
             or self.start_sequence != other.start_sequence
             # Both could stop for room that is enough for only one of them.
             or (self.has_loading and other.has_loading)
@@ -205,11 +206,14 @@ class MoveOrder:
         """Return the `moving_application` of an application, given those that a drain is moving."""
         name = application.record.name
         turn = self._turns.get(name)
+        # A chain that has stopped a client must not keep it down for other applications.
         if not moving or (turn is not None and turn.has_begun):
             return ""
 
         group = self._group(name)
         others = [each for each in moving if self._group(each) != group]
+
+        # The limit does not hold up an application whose own group is among those that move.
         if len(others) == len(moving) >= MOVES_MAX:
             return others[0]
         demand = _demand_of(name, application.rule, application.slots, requirements)

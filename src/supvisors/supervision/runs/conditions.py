@@ -74,6 +74,7 @@ class StartConditions:
     def set_instructions(self, instructions: Instructions, now_s: float) -> None:
         self.instructions = instructions
         before, self._by_name = self._by_name, {e.namespec: e for e in instructions.programs}
+        # Most instructions survive a change, and parsing their checks again is slow.
         self._with_checks = {
             name: cached
             for name, cached in self._with_checks.items()

@@ -44,8 +44,8 @@ class ApplyRules(Command, frozen=True, tag="apply_rules"):
 
     def execute(self, core: Components) -> Written:
         core.check_writable()
-        # Only the master knows that no rules are stored. Another director may hear a follower's
-        # digest of the first stored rules before it receives them.
+        # Only the master knows that no rules are stored. Another director may receive a follower's
+        # digest of the first stored rules before the rules themselves.
         if self.replaces == 0 and self.rules.sections and not core.table.get(NO_STORED_RULES.key):
             running = (each for each in core.addresses if each.state is AddressState.RUNNING)
             digests = {each.heartbeat.digests.rules for each in running if each.heartbeat}
