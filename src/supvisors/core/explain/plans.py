@@ -41,7 +41,8 @@ class _Plan:
         targets: that application, or else all processes that it has had.
         who: its name in the history; '' until its beginning has been logged.
         action: "start" or "stop", for the slot that changed last.
-        failure: why the first slot that failed did so.
+        failed: the first process that has failed.
+        failure: why it did so.
         overridden_by: a later command that has taken slots from it.
         is_continued: another plan has taken over a slot that was still starting or stopping.
         is_in_update: it began with the failure of a program that an update is testing.
@@ -53,6 +54,7 @@ class _Plan:
     targets: set[str] = field(default_factory=set)
     who: str = ""
     action: str = ""
+    failed: str = ""
     failure: str = ""
     overridden_by: Cause | None = None
     is_continued: bool = False
@@ -165,6 +167,8 @@ class Plans:
                 code="plan_overridden",
             )
         elif plan.failure:
+            # The other programs of a drain may be healthy.
+            plan.who = plan.application or plan.failed
             self._note("a plan has failed", plan, plan.failure, code="plan_failed")
         elif not plan.is_continued:
             self._note("a plan has ended", plan, code="plan_ended")
@@ -211,7 +215,8 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: SlotOutcome) -> None:
         or (status.state is State.READY and status.reason is Reason.REQUIREMENT)
         or (status.reason is Reason.HALTED and status.cause != plan.cause)
     ):
-        plan.failure = f"{outcome.slot.namespec}: {texts.explain(cluster, outcome)}"
+        plan.failed = outcome.slot.namespec
+        plan.failure = f"{plan.failed}: {texts.explain(cluster, outcome)}"
 
 
 def _action_of(outcomes: Iterable[SlotOutcome]) -> Literal["start", "stop"]:

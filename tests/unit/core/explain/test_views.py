@@ -198,6 +198,17 @@ def test_failed_plan_is_logged_with_the_reason() -> None:
     assert text.startswith("shop:db: it does not start on alpha")
 
 
+def test_failed_plan_of_several_processes_names_only_the_one_that_has_failed() -> None:
+    cluster = ManagedCluster(ranks(db=1, web=1), ON_REQUEST)
+    cluster.answers[WEB] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.ask_master("start_process", DB, WEB)
+    cluster.execute_all()
+    assert [note[:2] for note in plan_notes(cluster)] == [
+        ("plan_began", f"{DB}, {WEB}"),
+        ("plan_failed", WEB),
+    ]
+
+
 def test_overridden_plan_is_logged_with_the_later_command() -> None:
     cluster = ManagedCluster(ranks(db=1, web=2), ON_REQUEST)
     cluster.ask_master("start_application", "shop")
