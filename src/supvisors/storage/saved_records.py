@@ -180,6 +180,10 @@ class SavedRecords:
         pairs = zip(self._savers, counts, strict=True)
         return [saver for saver, count in pairs if saver.save_count > count and not saver.is_saved]
 
+    def failing(self) -> list[BackgroundSaver[Any]]:
+        """Return the savers whose changes are not on disk, and which have a warning."""
+        return [saver for saver in self._savers if not saver.is_saved and saver.warnings()]
+
     def close(self) -> None:
         """Make a last attempt to save the records that are not on disk."""
         for saver in (*self._savers, self._instructions, self._reports):

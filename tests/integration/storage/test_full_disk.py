@@ -98,6 +98,30 @@ def test_commands_on_a_full_disk_warn_and_are_saved_when_there_is_space(
     assert live_host.info("camera")["statename"] == "STOPPED"
 
 
+def test_a_command_that_no_host_has_saved_fails(tmp_path: Path) -> None:
+    programs = "[program:radio]\ncommand = sleep 1000\nfailover = together\nself_fence = 0\n"
+    with mounted_disk(tmp_path / "disk") as disk, cluster(tmp_path, programs=programs) as hosts:
+        hosts.write("alpha", hosts.names, f"state_dir = {disk.path}/state")
+        hosts.start()
+        alpha = hosts.by_name["alpha"]
+        alpha.wait_state("radio", "RUNNING")
+        for name in ("beta", "gamma"):
+            hosts.by_name[name].kill()
+        wait_for(lambda: not hosts.status("alpha")["master"], hosts.logs)
+        disk.fill()
+
+        for command in ("stop radio", "stop radio", "disable radio"):
+            outcome = run(*command.split(), "-c", alpha.conf)
+            assert outcome.returncode == 1, outcome
+            assert "a restart would undo it" in outcome.stderr
+            assert "No space left on device" in outcome.stderr
+        assert alpha.info("radio")["statename"] == "STOPPED"
+
+        disk.repair()
+        wait_for(lambda: "desired.json" not in _warnings(alpha), hosts.logs)
+        assert run("stop", "radio", "-c", alpha.conf).returncode == 0
+
+
 @pytest.mark.parametrize("fault", ["fill", "make_read_only"])
 def test_an_agent_that_starts_on_a_bad_disk_opens_its_journal_and_log_later(
     host: Host, disk: Disk, fault: str

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -22,6 +22,7 @@ from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.protocol.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ProcessState
+from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.saved_records import SavedRecords
 
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
@@ -266,7 +267,7 @@ class CommandRunner:
     ) -> None:
         """Send the outcome of a command, delaying a result of True until the state is on disk.
 
-        If the state cannot be saved, the caller receives the fault `NOT_SAVED` instead.
+        If the state cannot be saved, the caller receives a fault instead.
         """
         if result is True:
             deadline_s = asyncio.get_running_loop().time() + SAVE_TIMEOUT_S
@@ -282,9 +283,20 @@ class CommandRunner:
         elif any(saver.is_writing for saver in unsaved) and loop.time() < deadline_s:
             loop.call_later(SAVE_POLL_S, self._confirm, reply, save_counts, deadline_s)
         else:
-            causes = " ".join(f"{each}." for saver in unsaved for each in saver.warnings())
-            text = f"the command was applied, but not saved on {self._context().view.local}"
-            reply(fault=NOT_SAVED, text=f"{text}. {causes} The agent keeps retrying.")
+            self._report_unsaved(reply, unsaved)
+
+    def _report_unsaved(self, reply: Reply, unsaved: Sequence[BackgroundSaver[Any]]) -> None:
+        view = self._context().view
+        text = f"the command was applied, but not saved on {view.local}"
+        fault = NOT_SAVED
+
+        # No quorum has stored it either, so a script must not go on to reboot the host.
+        if view.master is None:
+            text += ", and there is no master, so a restart would undo it"
+            fault = "FAILED"
+
+        causes = " ".join(f"{each}." for saver in unsaved for each in saver.warnings())
+        reply(fault=fault, text=f"{text}. {causes} The agent keeps retrying.")
 
     def _verify(
         self,
@@ -315,7 +327,11 @@ class CommandRunner:
                 problem = f"the programs are still starting or stopping after {LIMIT_S:g} s"
                 reply(fault="FAILED", text=f"{problem}. Hint: check 'supvisors status'")
 
-        if fault in ("", NOT_SAVED, command.unchanged_fault):
+        # A script repeats a stop that could not be saved, and finds the program stopped.
+        is_repeated_stop = fault == "NOT_RUNNING" == command.unchanged_fault
+        if is_repeated_stop and not self._context().view.master and self._records.failing():
+            self._report_unsaved(reply, self._records.failing())
+        elif fault in ("", NOT_SAVED, command.unchanged_fault):
             check()
         else:
             reply(fault=fault, text=text)
