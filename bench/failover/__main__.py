@@ -1,7 +1,7 @@
 """Measures what a client sees while each system keeps one service running on three hosts.
 
-    make bench-failover                       outages and idle cost, ten minutes
-    make bench-failover ARGS=defaults         ten power cuts of each kind, nine minutes
+    make bench-failover                       outages and idle cost by default, twelve minutes
+    make bench-failover ARGS=tuned            short timeouts and other fencing, five minutes
     make bench-failover ARGS=hangs            hangs with equal health checks, four minutes
     make bench-failover ARGS=fences           overlaps and needless stops of self_fence, six minutes
     make bench-failover ARGS=busy             false failovers beside 16 busy loops, six minutes
@@ -33,34 +33,31 @@ from bench.goals import Scorecard
 #: The steps of each cluster, by the cluster's name.
 Plan = dict[str, tuple[str, ...]]
 
-ALL = ("cold", "idle", *POWER_CUTS, "crash", "hang", "shutdown", "partition", "pause")
-FENCED = (*POWER_CUTS, "partition", "partition_master")
-DEFAULTS = ("idle", "partition", "partition_master", *POWER_CUTS * 10)
+ONCE = ("cold", "idle", "crash", "shutdown", "partition", "pause")
+DEFAULTS = (*ONCE, "partition_master", *POWER_CUTS * 10)
+FAST = ("idle", *POWER_CUTS, "partition", "pause")
 PARTITIONS = ("partition_in_place", "partition_frozen", "partition_killed")
 SURVIVED = ("master", "agent", "outage")
 STRESSED = ("supvisors-fast", "supvisors-fenced-fast", "supvisors-auto")
 FAST_PEERS = ("pacemaker-fast", "nomad-fast")
 PARTS: dict[str, Plan] = {
-    "outages": {
-        "pacemaker": ALL,
-        "pacemaker-fast": ALL,
-        "pacemaker-ip": POWER_CUTS,
-        "nomad": tuple(step for step in ALL if step != "power_master"),
-        "nomad-master": ("power_master",),  # this step alone takes five minutes
-        "nomad-fast": ALL,
-        "supvisors": ALL,
-        "supvisors-fast": ALL,
-        "supvisors-fenced": FENCED,
-        "supvisors-fenced-fast": FENCED,
-        "supvisors-auto": POWER_CUTS,
-        "supvisors-ip": (*POWER_CUTS, "shutdown"),
-        "keepalived-ip": ("cold", "idle", "power_follower", "shutdown"),
-        "keepalived-ip-fast": ("power_follower", "shutdown"),
-    },
     "defaults": {
-        "supvisors-defaults": DEFAULTS,
-        "supvisors-defaults-ip": POWER_CUTS * 10,
-        "pacemaker-defaults": DEFAULTS,
+        "supvisors": DEFAULTS,
+        "supvisors-ip": (*POWER_CUTS * 10, "shutdown"),
+        "pacemaker": DEFAULTS,
+        "nomad": (*ONCE, "power_follower"),
+        "nomad-master": ("power_master",),  # this step alone takes five minutes
+        "keepalived-ip": ("idle", "shutdown", "power_follower"),
+    },
+    "tuned": {
+        "supvisors-fast": FAST,
+        "pacemaker-fast": FAST,
+        "nomad-fast": FAST,
+        "keepalived-ip-fast": ("power_follower",),
+        "supvisors-fenced": POWER_CUTS,
+        "supvisors-fenced-fast": POWER_CUTS,
+        "supvisors-auto": POWER_CUTS,
+        "pacemaker-default": POWER_CUTS,
     },
     "fences": {
         "supvisors-fenced-stubborn": PARTITIONS * 5,
@@ -75,7 +72,7 @@ PARTS: dict[str, Plan] = {
     "loss": {f"{name}-loss": ("loss",) for name in STRESSED + FAST_PEERS},
     "starts": {f"{name}-starts": ("starts",) for name in STRESSED},
 }
-OUTAGES_S = 480
+OUTAGES_S = 240
 STRESS_S = 300
 BUSY_LOOPS = 16
 #: A cluster is stopped after this time, unless `--seconds` asks for more.
@@ -87,7 +84,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("names", nargs="*", default=["outages"], help="parts or single clusters")
+    parser.add_argument("names", nargs="*", default=["defaults"], help="parts or single clusters")
     parser.add_argument("--steps", nargs="+", choices=STEPS, help="run only these steps")
     parser.add_argument("--seconds", type=int, help="of a stress, or for repeating the power cuts")
     parser.add_argument("--keep", action="store_true", help="keep the configurations and logs")

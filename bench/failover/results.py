@@ -49,13 +49,13 @@ TABLES = (
 )
 #: Each goal has a Supvisors cluster, a peer, the measures, and the highest ratio of the medians.
 RATIOS = (
-    ("supvisors-defaults", "pacemaker-defaults", POWER_CUTS, 0.55),
-    ("supvisors-defaults-ip", "pacemaker-defaults", POWER_CUTS, 0.55),
+    ("supvisors", "pacemaker", POWER_CUTS, 0.55),
+    ("supvisors-ip", "pacemaker", POWER_CUTS, 0.55),
     ("supvisors-fast", "pacemaker-fast", POWER_CUTS, 0.5),
     ("supvisors-fast", "nomad-fast", POWER_CUTS, 1),
-    ("supvisors-fenced", "pacemaker", POWER_CUTS, 1.1),
+    ("supvisors-fenced", "pacemaker-default", POWER_CUTS, 1.1),
     ("supvisors-fenced-fast", "pacemaker-fast", POWER_CUTS, 1),
-    ("supvisors-auto", "pacemaker", POWER_CUTS, 1.5),
+    ("supvisors-auto", "pacemaker-default", POWER_CUTS, 1.5),
     ("supvisors", "nomad", MEMORY, 1),
 )
 ADDRESS_DELAY_S = 0.3
