@@ -5,7 +5,7 @@
   <groupId>org.supvisors</groupId>
   <artifactId>supvisors-client</artifactId>
   <!-- The version of the Python package: tests/integration/clients/test_java.py compares them. -->
-  <version>3.0.0b3</version>
+  <version>3.0.0b4</version>
   <name>Supvisors event client</name>
   <description>Receives the events that Supvisors publishes.</description>
 

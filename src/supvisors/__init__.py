@@ -3,4 +3,4 @@
 This module defines only the version, because supervisord imports it when it loads the plugin.
 """
 
-__version__ = "3.0.0b3"
+__version__ = "3.0.0b4"
