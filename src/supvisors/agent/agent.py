@@ -27,7 +27,7 @@ from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.machine.own_machine import OwnMachine
 from supvisors.agent.machine.statistics import LocalStatistics
 from supvisors.agent.membership.director_role import check_director
-from supvisors.agent.membership.join import JoinService
+from supvisors.agent.membership.invitations import JoinService
 from supvisors.agent.network.peers import PeerBus
 from supvisors.agent.serving.alarms import Alarms
 from supvisors.agent.serving.command_log import logged

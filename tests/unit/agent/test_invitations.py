@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.agent.membership.join import JoinService
+from supvisors.agent.membership.invitations import JoinService
 from supvisors.agent.serving.command_runner import Invocation
 from supvisors.bus.invitation import (
     Invitation,

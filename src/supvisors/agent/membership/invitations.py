@@ -16,6 +16,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.agent.handlers import CommandRejectedError, Deferred
+from supvisors.agent.membership.join import check_invitation, checked_entry
 from supvisors.agent.serving.command_runner import Invocation
 from supvisors.bus import ResponseCallback
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
@@ -70,14 +71,13 @@ class _OpenInvitation:
     sending: asyncio.Task[None] | None = None
 
 
-class InvitationService:
-    """The open invitations of one agent, and the port on which invited hosts connect.
+class JoinService:
+    """Implements `add_address` and `invite`, and owns the port on which invited hosts connect.
 
     Args:
         settings: returns the current settings.
         roster: returns the current roster.
         submit: passes a request to the core, and replies to the invocation with its outcome.
-        make_entry: returns a validated roster entry for a name, host, port and key.
         keys: returns the current keys, or None if the cluster uses no keys.
         clock_s: returns the POSIX time.
         stored_rules: returns the text of the stored rules, or None if there are none.
@@ -85,20 +85,18 @@ class InvitationService:
 
     def __init__(
         self,
-        *,
         settings: Callable[[], Settings],
         roster: Callable[[], Sequence[RosterEntry]],
         submit: Callable[[Invocation, Deferred[bool]], None],
-        make_entry: Callable[[str, str, int, str], RosterEntry],
         keys: Callable[[], Keys | None],
-        clock_s: Callable[[], float],
-        stored_rules: Callable[[], bytes | None],
         log: Log,
+        clock_s: Callable[[], float] = time.time,
+        *,
+        stored_rules: Callable[[], bytes | None] = lambda: None,
     ) -> None:
         self._settings = settings
         self._roster = roster
         self._submit = submit
-        self._make_entry = make_entry
         self._keys = keys
         self._clock_s = clock_s
         self._stored_rules = stored_rules
@@ -110,13 +108,29 @@ class InvitationService:
 
     # --- for operators ---------------------------------------------------------------------
 
-    def invite(self, minutes: int, name: str) -> str:
+    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
+        """Validate a new host's name, address and key, and return its entry for the host list.
+
+        `host` may be empty for a host that was removed, which then keeps its previous address.
+        """
+        before = next((entry for entry in self._roster() if entry.name == name), None)
+        if not host and before is not None and before.removed:
+            host = before.host
+            port = port or before.port
+        request = RosterEntry(name, 0, host, port, key)
+        return checked_entry(self._settings(), self._keys(), request)
+
+    def invite(self, minutes: int, name: str = "") -> str:
         """Return the text of a new invitation, which lets one host join within `minutes`.
 
+        If `name` is given, only that host can use it.
+
         Raises:
-            CommandRejectedError: too many invitations are open, or the invitation port is in use.
+            CommandRejectedError: an argument is invalid, this host cannot create invitations, too
+                many invitations are open, or the invitation port is in use.
         """
         settings = self._settings()
+        check_invitation(settings, self._keys(), self._roster(), minutes, name)
         if len(self._invitations) >= INVITATIONS_MAX:
             text = (
                 f"too many open invitations ({INVITATIONS_MAX}). Hint: wait until one expires, or "
@@ -241,7 +255,7 @@ class InvitationService:
                 f"the identifier {request.identifier} is already another host's name. Hint: {hint}",
             )
 
-        entry = self._make_entry(request.name, request.host, request.port, request.key)
+        entry = self.entry(request.name, request.host, request.port, request.key)
         if not invitation.name:
             self._check_name_is_free(entry)
 

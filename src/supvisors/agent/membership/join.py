@@ -1,4 +1,4 @@
-"""Adds hosts to the cluster: validates entries for the host list (roster), and creates invitations.
+"""Validates new entries for the host list (roster), and the arguments of an invitation.
 
 An entry that is accepted here also passes `bus/validation.py`, and can be written in an
 `address_list`.
@@ -6,20 +6,15 @@ An entry that is accepted here also passes `bus/validation.py`, and can be writt
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
-from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.agent.membership.invitations import InvitationService
-from supvisors.agent.serving.command_runner import Invocation
+from supvisors.agent.handlers import CommandRejectedError
 from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.cluster.host_names import why_invalid
 from supvisors.core.protocol.messages import RosterEntry
-from supvisors.daemon.log import Log
-from supvisors.domain.notice import Notice
 from supvisors.keys import Keys, read_key
 
 MINUTES_MAX: Final = 7 * 24 * 60
@@ -28,106 +23,49 @@ KEYS_HINT = (
 )
 
 
-class JoinService:
-    """Implements the commands `add_address` and `invite` on one host.
-
-    See `InvitationService` for the arguments.
-    """
-
-    def __init__(
-        self,
-        settings: Callable[[], Settings],
-        roster: Callable[[], Sequence[RosterEntry]],
-        submit: Callable[[Invocation, Deferred[bool]], None],
-        keys: Callable[[], Keys | None],
-        log: Log,
-        clock_s: Callable[[], float] = time.time,
-        *,
-        stored_rules: Callable[[], bytes | None] = lambda: None,
-    ) -> None:
-        self._settings = settings
-        self._roster = roster
-        self._keys = keys
-        self._invitations = InvitationService(
-            settings=settings,
-            roster=roster,
-            submit=submit,
-            make_entry=self.entry,
-            keys=self._keys,
-            clock_s=clock_s,
-            stored_rules=stored_rules,
-            log=log,
+def check_invitation(
+    settings: Settings, keys: Keys | None, roster: Sequence[RosterEntry], minutes: int, name: str
+) -> None:
+    """Raise `CommandRejectedError` if an argument is invalid, or this host cannot invite others."""
+    if not 0 < minutes <= MINUTES_MAX:
+        raise _bad_arguments(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
+    if why_not := _why_not_invite(settings, keys):
+        raise CommandRejectedError("FAILED", why_not)
+    if name and (why_not := why_invalid(name)):
+        raise _bad_arguments(why_not)
+    if any(entry.name == name and not entry.removed for entry in roster):
+        raise _bad_arguments(
+            f"the name {name} is already in use. Hint: choose another name, or run "
+            f"'supvisors cluster remove {name}' first"
         )
 
-    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Validate a new host's name, address and key, and return its entry for the host list.
 
-        `host` may be empty for a host that was removed, which then keeps its previous address.
-        """
-        before = next((entry for entry in self._roster() if entry.name == name), None)
-        if not host and before is not None and before.removed:
-            host = before.host
-            port = port or before.port
-        request = RosterEntry(name, 0, host, port, key)
-        return checked_entry(self._settings(), self._keys(), request)
+def _why_not_invite(settings: Settings, keys: Keys | None) -> str:
+    local = settings.local
+    if settings.servers:
+        return (
+            "invitations are not used in NATS mode, where every host with a NATS credential "
+            "can join. Hint: see 'supvisors keys nats'"
+        )
 
-    def invite(self, minutes: int, name: str = "") -> str:
-        """Create an invitation and return its text. If `name` is given, only that host can use it.
+    if settings.directors and local.name not in settings.directors:
+        return (
+            f"{local.name} is not a director (a host that can become master). Hint: create the "
+            f"invitation on one of {', '.join(settings.directors)}"
+        )
 
-        Raises:
-            CommandRejectedError: an argument is invalid, or this host cannot create invitations.
-        """
-        if not 0 < minutes <= MINUTES_MAX:
-            raise _bad_arguments(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
-        if why_not := self._why_not_invite(self._settings()):
-            raise CommandRejectedError("FAILED", why_not)
-        if name and (why_not := why_invalid(name)):
-            raise _bad_arguments(why_not)
-        if any(entry.name == name and not entry.removed for entry in self._roster()):
-            raise _bad_arguments(
-                f"the name {name} is already in use. Hint: choose another name, or run "
-                f"'supvisors cluster remove {name}' first"
-            )
-        return self._invitations.invite(minutes, name)
+    if local.name in settings.removed:
+        return (
+            f"{local.name} was removed from the cluster. "
+            "Hint: create the invitation on another host"
+        )
 
-    def poll(self) -> None:
-        """Complete or expire open invitations. Call it every tick and when the hosts change."""
-        self._invitations.poll()
-
-    def warnings(self) -> list[Notice]:
-        """Return the reasons why recent join requests were rejected."""
-        return self._invitations.warnings()
-
-    def close(self) -> None:
-        """Close the invitation port."""
-        self._invitations.close()
-
-    def _why_not_invite(self, settings: Settings) -> str:
-        local = settings.local
-        if settings.servers:
-            return (
-                "invitations are not used in NATS mode, where every host with a NATS credential "
-                "can join. Hint: see 'supvisors keys nats'"
-            )
-
-        if settings.directors and local.name not in settings.directors:
-            return (
-                f"{local.name} is not a director (a host that can become master). Hint: create the "
-                f"invitation on one of {', '.join(settings.directors)}"
-            )
-
-        if local.name in settings.removed:
-            return (
-                f"{local.name} was removed from the cluster. "
-                "Hint: create the invitation on another host"
-            )
-
-        if self._keys() is None and leaves_loopback(local):
-            return (
-                f"agents need keys to communicate over the network, and {local.host} is not a "
-                f"loopback address: {KEYS_HINT}"
-            )
-        return ""
+    if keys is None and leaves_loopback(local):
+        return (
+            f"agents need keys to communicate over the network, and {local.host} is not a "
+            f"loopback address: {KEYS_HINT}"
+        )
+    return ""
 
 
 def checked_entry(settings: Settings, keys: Keys | None, request: RosterEntry) -> RosterEntry:
