@@ -25,6 +25,7 @@ from supvisors.core.protocol.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import TEXT_LENGTH_MAX, ExitFacts, ProcessState
 from supvisors.domain.notice import Notice
 from supvisors.domain.process_info import DEFAULT_TIMING, ProcessInfo, Timing
@@ -370,9 +371,8 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
 def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
     """Return the state of a process before an event, with the configuration of `after`."""
     state, expected, pid, event_ns, exit_frame, cause, restarts, again = event.was
-    return ProcessInfo(
-        group=event.group,
-        name=event.name,
+    return replace(
+        after or ProcessInfo(event.group, event.name, _STATES[state]),
         state=_STATES[state],
         expected=expected,
         pid=pid,
@@ -381,16 +381,6 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         why=_cause(cause),
         restarts=restarts,
         again=again,
-        timing=after.timing if after is not None else DEFAULT_TIMING,
-        index=after.index if after is not None else None,
-        program=after.program if after is not None else "",
-        has_log=after is None or after.has_log,
-        kind=after.kind if after is not None else ProgramKind.SERVER,
-        start_mode=after.start_mode if after is not None else None,
-        digest=after.digest if after is not None else "",
-        floating_ip=after.floating_ip if after is not None else "",
-        rules=after.rules if after is not None else None,
-        can_suspend=after is None or after.can_suspend,
     )
 
 

@@ -29,9 +29,9 @@ from supvisors.domain.model import (
     ProcessStatus,
     namespec,
 )
-from supvisors.domain.process_info import DEFAULT_TIMING, ProcessInfo, Transition
+from supvisors.domain.process_info import ProcessInfo, Transition
 from supvisors.domain.rules import ProcessRule
-from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, ProgramKind
+from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause
 
 #: The merged state is the first of these that any address reports.
 _PRECEDENCE: Final = (
@@ -378,29 +378,15 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
     The details of the previous exit are kept during the next run.
     """
     state = change.state
-    exit_facts = change.exit
-    if exit_facts is None and before is not None:
-        exit_facts = before.exit
-
-    return ProcessInfo(
-        change.group,
-        change.name,
-        state,
-        change.expected or state is not ProcessState.EXITED,
-        change.pid if state in SPAWNED_STATES else 0,
-        change.wall_ns,
-        exit_facts,
-        change.cause,
-        change.restarts,
-        change.again,
-        before.timing if before is not None else DEFAULT_TIMING,
-        before.index if before is not None else None,
-        before.program if before is not None else "",
-        before is None or before.has_log,
-        before.kind if before is not None else ProgramKind.SERVER,
-        before.start_mode if before is not None else None,
-        digest=before.digest if before is not None else "",
-        floating_ip=before.floating_ip if before is not None else "",
-        rules=before.rules if before is not None else None,
-        can_suspend=before is None or before.can_suspend,
+    before = before or ProcessInfo(change.group, change.name, state)
+    return replace(
+        before,
+        state=state,
+        expected=change.expected or state is not ProcessState.EXITED,
+        pid=change.pid if state in SPAWNED_STATES else 0,
+        event_ns=change.wall_ns,
+        exit=before.exit if change.exit is None else change.exit,
+        why=change.cause,
+        restarts=change.restarts,
+        again=change.again,
     )
