@@ -445,7 +445,6 @@ class SelfReport:
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             floating_addresses=self._orchestrator.slots.floating_addresses.current(),
             rules_timestamp=self._orchestrator.rules.stored.timestamp,
-            versions=tuple(self._versions()),
             is_current=views.is_current,
             suspensions=views.suspensions.current(),
             default_fence_s=self._processes.default_fence_s,
@@ -544,8 +543,3 @@ class SelfReport:
             if address.state is AddressState.RUNNING:
                 digests = self.digests if address.heartbeat is None else address.heartbeat.digests
                 yield address.name, digests.rules
-
-    def _versions(self) -> Iterator[tuple[str, str]]:
-        for address in self._addresses:
-            if address.state is AddressState.RUNNING and address.heartbeat is not None:
-                yield address.name, address.heartbeat.digests.version

@@ -205,8 +205,6 @@ class ClusterView:
     floating_addresses: Mapping[str, str] = field(default_factory=dict)
     #: That of the stored rules which this agent uses, or 0.
     rules_timestamp: int = 0
-    #: Each other address that is RUNNING, with the version of its agent.
-    versions: tuple[tuple[str, str], ...] = ()
     #: The last few deployments, the oldest first. A member has none.
     deployments: tuple[DeploymentRecords, ...] = ()
 

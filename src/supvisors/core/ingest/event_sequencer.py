@@ -269,7 +269,7 @@ class EventSequencer:
         if peer is address and _has_skipped_first(incarnation, history):
             # Asking every peer for it would delay the host's events after each power cut.
             self._announce_gap(address, incarnation, SKIPPED_EVENT)
-        self._publish_recovered(address, source, incarnation, history.events)
+        self._publish_recovered(address, incarnation, history.events)
         if incarnation.published > before or (was_unsure and source.unsure is None):
             source.helper = peer.name
             source.reset_tries()
@@ -485,11 +485,7 @@ class EventSequencer:
     # --- publishing ------------------------------------------------------------------------
 
     def _publish_recovered(
-        self,
-        address: Address,
-        source: _Source,
-        incarnation: _Incarnation,
-        events: Iterable[PublishedEvent],
+        self, address: Address, incarnation: _Incarnation, events: Iterable[PublishedEvent]
     ) -> None:
         first = incarnation.published + 1
         for event in events:

@@ -75,7 +75,7 @@ def outage(
             f"run 'supvisors start {name}', and give it a health check so that such an exit "
             "counts as a failure. If it is a job, set wait_exit in its rule instead",
         )
-    elif awaited := _awaited(evidence, process, outcomes):
+    elif awaited := _awaited(process, outcomes):
         reason = evidence.views.status(cluster, awaited).text
     else:
         return None
@@ -109,9 +109,7 @@ def _has_failed(process: Process) -> bool:
     return status is not None and (status.state is ProcessState.FATAL or not status.expected_exit)
 
 
-def _awaited(
-    evidence: Evidence, process: Process, outcomes: Sequence[SlotOutcome]
-) -> SlotOutcome | None:
+def _awaited(process: Process, outcomes: Sequence[SlotOutcome]) -> SlotOutcome | None:
     """Return the outcome of a process that has failed and is about to be started again.
 
     A program whose replicas have all gone with their hosts waits for those hosts instead.
