@@ -18,7 +18,7 @@ from supvisors.core.reconciler.move_after import (
     reason_to_wait,
 )
 from supvisors.core.reconciler.placement import place_of
-from supvisors.core.reconciler.requires import entries_of
+from supvisors.core.reconciler.requires import entries_of, reachable
 from supvisors.core.reconciler.returns import is_arriving
 from supvisors.core.reconciler.runs import has_ended_by_itself, is_stopped, stopped_at
 from supvisors.domain.runs import STABLE_S, Phase, ProgramKind
@@ -50,7 +50,7 @@ class Bystanders:
 
         home = self._place(run.address)
         is_home_on_trial = not begins_pass and self._place(assignment.worked_on) != home
-        dependents = self._dependents(failed.namespec)
+        dependents = reachable(failed.namespec, lambda name: self._required_by.get(name, ()))
 
         for slot, other in self._working:
             if slot.namespec in dependents or self._place(other.address) != home:
@@ -92,16 +92,6 @@ class Bystanders:
         """Return whether the master has brought a service here so recently that it has no data."""
         was_found_running = run.cause.kind in (CauseKind.AUTOSTART, CauseKind.MANUAL_START)
         return not was_found_running and self._cluster.now_s < slot.working_since_s + STABLE_S
-
-    def _dependents(self, namespec: str) -> set[str]:
-        """Return a program and those that require it, directly or through others."""
-        found = {namespec}
-        pending = [namespec]
-        while pending:
-            added = self._required_by.get(pending.pop(), set()) - found
-            found |= added
-            pending += added
-        return found
 
     @cached_property
     def _required_by(self) -> dict[str, set[str]]:

@@ -308,7 +308,7 @@ class Requirements:
         """
         if name not in self._depths:
             step = self._required_programs if ":" in name else self.required_applications
-            self._depths[name] = len(_reachable(name, step) - {name})
+            self._depths[name] = len(reachable(name, step) - {name})
         return self._depths[name]
 
     def stop_order(self, application: str) -> tuple[int, int]:
@@ -339,9 +339,7 @@ class Requirements:
 
         if entry not in self._awaited:
             self._awaited[entry] = {
-                name
-                for each in _reachable(entry, self._entries_ahead)
-                for name in self._ahead(each)
+                name for each in reachable(entry, self._entries_ahead) for name in self._ahead(each)
             }
         return dependent not in self._awaited[entry]
 
@@ -373,7 +371,7 @@ def _importance(rule: ProcessRule) -> int:
     return 1 if rule.start_sequence > 0 else 2
 
 
-def _reachable(start: str, step: Callable[[str], Iterable[str]]) -> set[str]:
+def reachable(start: str, step: Callable[[str], Iterable[str]]) -> set[str]:
     """Return `start`, and all names to which `step` leads from there in any number of steps."""
     found = {start}
     pending = [start]
