@@ -17,7 +17,7 @@ from supvisors.core.explain.diagnosis import (
     stalled_supervisords,
     why_no_master,
 )
-from supvisors.core.explain.drains import drain_warnings, failed_drain_warnings
+from supvisors.core.explain.drains import drain_warnings
 from supvisors.core.explain.health import ranked_warnings
 from supvisors.core.explain.jobs import job_findings
 from supvisors.core.explain.pauses import pause_warnings
@@ -364,7 +364,8 @@ class SelfReport:
         views = self._orchestrator.views
 
         intents = views.intents(views.irregular() if is_brief else self._processes.unsorted())
-        findings = self._findings(intents)
+        drained = [each.name for each in intents if each.wanted == "drained"]
+        findings = self._findings(intents, set(drained))
         jobs = views.jobs()
         findings += job_findings(jobs, self._clock.wall_ns // NS_PER_S)
         deployments = self._orchestrator.deployments.stored()
@@ -372,9 +373,8 @@ class SelfReport:
         findings += map(Finding, pause_warnings(self._orchestrator.desired))
         if not is_member:  # it sees only a part of the hosts
             up = (each.name for each in self._addresses if each.state is AddressState.RUNNING)
-            findings += map(Finding, drain_warnings(intents, up))
             hosts, loop = self._orchestrator.slots.hosts, self._orchestrator.control_loop
-            findings += map(Finding, failed_drain_warnings(intents, hosts, loop.of_host))
+            findings += map(Finding, drain_warnings(drained, up, hosts, loop.of_host))
 
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)
@@ -458,10 +458,9 @@ class SelfReport:
             return set()
         return {address.name for address in self._addresses.of(running & quorum.voters)}
 
-    def _findings(self, intents: Sequence[Intent]) -> list[Finding]:
+    def _findings(self, intents: Sequence[Intent], drained: set[str]) -> list[Finding]:
         """Return the findings about the cluster and its hosts, and then those about processes."""
         evidence = self._orchestrator.views.evidence
-        drained = {each.name for each in intents if each.wanted == "drained"}
         now = self._clock.now
 
         findings = list(

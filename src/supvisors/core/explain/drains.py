@@ -2,41 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from supvisors.core.reconciler.model import Host, SlotOutcome
 from supvisors.core.reconciler.returns import has_returned
-from supvisors.core.view import Intent
 from supvisors.domain.model import application_of
 from supvisors.domain.name_lists import listed
 from supvisors.domain.notice import Notice
 
 
-def drain_warnings(intents: Iterable[Intent], running: Iterable[str]) -> Iterator[Notice]:
-    """Yield a warning if all the hosts that are RUNNING are drained."""
-    drained = {each.name for each in intents if each.wanted == "drained"}
+def drain_warnings(
+    drained: Sequence[str],
+    running: Iterable[str],
+    hosts: Mapping[str, Host],
+    outcomes_of: Callable[[str], Iterable[SlotOutcome]],
+) -> Iterator[Notice]:
+    """Yield the warnings about some drained hosts. `running` has the hosts that are RUNNING."""
     if not drained:
         return  # the usual case must not cost a pass over a thousand hosts
 
-    hosts = set(running)
-    if hosts and hosts <= drained:
+    up = set(running)
+    if up and up.issubset(drained):
         yield Notice(
             "all_hosts_drained",
             "every running host is drained, so no managed program can start or fail over",
             "run 'supvisors undrain HOST' for a host that may run programs",
         )
 
-
-def failed_drain_warnings(
-    intents: Iterable[Intent],
-    hosts: Mapping[str, Host],
-    outcomes_of: Callable[[str], Iterable[SlotOutcome]],
-) -> Iterator[Notice]:
-    """Yield a warning for each drained host to which programs have returned.
-
-    Only the operator who ran the drain has seen its error, and a colleague may reboot the host.
-    """
-    for name in (each.name for each in intents if each.wanted == "drained" and each.name in hosts):
+    # Programs have returned to a drained host. Only the operator who ran the drain has seen its
+    # error, and a colleague may reboot the host.
+    for name in (each for each in drained if each in hosts):
         slots = (outcome.slot for outcome in outcomes_of(name) if outcome.slot.live_runs)
         returned = [slot for slot in slots if slot.run and slot.run.address == name]
         names = {application_of(s.namespec) for s in returned if has_returned(s, hosts[name])}
