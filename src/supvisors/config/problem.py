@@ -41,6 +41,11 @@ class ConfigProblem:
     is_temporary: bool = field(default=False, kw_only=True)
     is_note: bool = field(default=False, kw_only=True)
 
+    @classmethod
+    def in_file(cls, file: str, line: int | None, problem: str, hint: str) -> ConfigProblem:
+        """Return a problem that concerns no particular section or option."""
+        return cls(file, line, "", "", problem, hint, section="")
+
     def __str__(self) -> str:
         return printable(" ".join(f"{self.title}. {self.hint}.".split()))
 

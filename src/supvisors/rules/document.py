@@ -133,7 +133,7 @@ def _precheck(data: bytes) -> tuple[int | None, str, str] | None:
 
 
 def _error(file: str, line: int | None, problem: str, hint: str) -> ConfigError:
-    return ConfigError((ConfigProblem(file, line, "", "", problem, hint, ""),))
+    return ConfigError((ConfigProblem.in_file(file, line, problem, hint),))
 
 
 @functools.cache

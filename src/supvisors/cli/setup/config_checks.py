@@ -219,14 +219,8 @@ def _supervisor_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
                 value_of(reading, "include", "files"),
             )
         else:
-            yield ConfigProblem(
-                reading.file,
-                None,
-                "",
-                "",
-                message,
-                "This does not prevent supervisord from starting",
-                "",
+            yield ConfigProblem.in_file(
+                reading.file, None, message, "This does not prevent supervisord from starting"
             )
 
 
@@ -234,8 +228,8 @@ def _unreadable_files(reading: ParsedConf) -> Iterator[ConfigProblem]:
     for file in reading.files[1:]:
         if not (os.path.isfile(file) and os.access(file, os.R_OK)):
             problem = "this included file cannot be read, so Supervisor silently ignores it"
-            yield ConfigProblem(
-                file, None, "", "", problem, "Allow supervisord's user to read the file", ""
+            yield ConfigProblem.in_file(
+                file, None, problem, "Allow supervisord's user to read the file"
             )
 
 
@@ -264,15 +258,12 @@ def _plugin_faults(reading: ParsedConf) -> Iterator[ConfigProblem]:
         hint = access.HINT[0].upper() + access.HINT[1:]
         yield problem_at(reading, RPC_SECTION, access.OPTION, problem, hint, text)
     if not reading.server_count:
-        yield ConfigProblem(
+        yield ConfigProblem.in_file(
             reading.file,
             None,
-            "",
-            "",
             "there is no [unix_http_server] or [inet_http_server] section, and Supervisor loads "
             "plugins only if it has an HTTP server",
             "Add two lines: [unix_http_server] and file = %(here)s/supervisor.sock",
-            "",
         )
 
 

@@ -157,7 +157,7 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
     warning = None
 
     def result(outcome: Suitability, problem: str, hint: str) -> InterpreterCheck:
-        config_problem = ConfigProblem(reading.file, None, "", "", problem, hint, "")
+        config_problem = ConfigProblem.in_file(reading.file, None, problem, hint)
         return InterpreterCheck(outcome, interpreter, config_problem, warning)
 
     if conflict := classic_conflict():
@@ -200,7 +200,7 @@ def _untested_release(reading: ParsedConf, interpreter: Interpreter, release: st
         f"Install Supervisor {TESTED_SUPERVISORS[-1]} and restart supervisord, or try a failover "
         "on test hosts before you rely on this release"
     )
-    return ConfigProblem(reading.file, None, "", "", problem, hint, "")
+    return ConfigProblem.in_file(reading.file, None, problem, hint)
 
 
 def _verify(interpreter: Interpreter, *, checks_agent: bool) -> tuple[str, bool]:

@@ -193,7 +193,7 @@ def examine_rules(file: str, reading: ParsedConf | None, *more: str) -> RulesFin
         except OSError as error:
             problem = f"cannot read the rules file ({error.strerror})"
             hint = "Check the path and the permissions"
-            return RulesFindings(None, (ConfigProblem(path, None, "", "", problem, hint, ""),), ())
+            return RulesFindings(None, (ConfigProblem.in_file(path, None, problem, hint),), ())
     if reading is None or reading.parser is None:
         return check_rules_files(files, None, None)
     invalid: set[str] = set()

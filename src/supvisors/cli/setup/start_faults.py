@@ -29,15 +29,12 @@ def start_faults(reading: ParsedConf, interpreter: Interpreter | None) -> Iterat
     if interpreter is None:
         return
     if interpreter.pid and (given := missing_conf_path(interpreter.pid)):
-        yield ConfigProblem(
+        yield ConfigProblem.in_file(
             reading.file,
             None,
-            "",
-            "",
             f"{interpreter.description} would exit on a reload, because it was started with "
             f"'-c {given}', and that relative path does not exist in its current directory",
             "Stop it, and start it again with an absolute path after -c",
-            "",
         )
     pid = interpreter.pid if interpreter.pid and uses_file(interpreter.pid, reading.file) else 0
     if pid:

@@ -155,27 +155,24 @@ def _undecodable(file: str, error: UnicodeDecodeError) -> ConfigProblem:
         problem = "the file begins with the byte order mark of UTF-16"
     elif encoding != "UTF-8":
         hint = "Supervisor reads its files in the encoding of the locale, so set LC_ALL=C.UTF-8"
-    return ConfigProblem(file, line, "", "", problem, hint, "")
+    return ConfigProblem.in_file(file, line, problem, hint)
 
 
 def _unreadable_lines(error: configparser.ParsingError) -> list[ConfigProblem]:
     if isinstance(error, configparser.MissingSectionHeaderError):
         if error.line.startswith("\N{BYTE ORDER MARK}"):
             problem = "the file begins with a byte order mark, which Supervisor cannot read"
-            return [ConfigProblem(error.source, error.lineno, "", "", problem, _SAVE_AS_UTF_8, "")]
+            return [ConfigProblem.in_file(error.source, error.lineno, problem, _SAVE_AS_UTF_8)]
 
         problem = f"the line {error.line.strip()!r} comes before the first section header"
         hint = "Add a section header such as [supervisord] above it"
-        return [ConfigProblem(error.source, error.lineno, "", "", problem, hint, "")]
+        return [ConfigProblem.in_file(error.source, error.lineno, problem, hint)]
     return [
-        ConfigProblem(
+        ConfigProblem.in_file(
             error.source,
             number,
-            "",
-            "",
             f"the line {_as_written(line)!r} is neither a section header nor an option",
             "Use the form option = value",
-            "",
         )
         for number, line in error.errors
     ]
