@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from supvisors.config import ConfigProblem, Settings, Where, leaves_loopback
-from supvisors.files.exposure import account, exposed, user_name
+from supvisors.files.exposure import Exposure, account, exposed, user_name
 from supvisors.keys import Keys, KeysError, KeyStore
 
 OPTION = "state_dir"
@@ -47,48 +47,33 @@ def inspect_state_dir(settings: Settings, where: Where, agent: int | None = None
         agent: the agent's user ID, or None to infer it.
     """
 
-    def config_problem(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
-        file, line = where(option)
-        return ConfigProblem(file, line, option, value, problem, hint)
-
     path = settings.state_dir or ""
     need = _why_keys_required(settings)
+
+    def config_problem(problem: str, hint: str) -> ConfigProblem:
+        return ConfigProblem(*where(OPTION), OPTION, path, problem, hint)
+
     if not path:
         hint = f"{_SET_HINT}; then run 'supvisors keys init'"
-        faults = (
-            [
-                config_problem(
-                    OPTION, "", f"it is not set, but keys are stored in state_dir, and {need}", hint
-                )
-            ]
-            if need
-            else []
-        )
+        problem = f"it is not set, but keys are stored in state_dir, and {need}"
+        faults = [config_problem(problem, hint)] if need else []
         return StateDir(None, tuple(faults), ())
     exposure = exposed(path, {_agent_uid(settings, path) if agent is None else agent})
     if exposure is not None:
-        problem = (
-            f"{exposure.problem}, so other users could tamper with the agent's keys and saved state"
-        )
-        if exposure.path != path:
-            problem = f"{exposure.path}: {problem}"
-        return StateDir(None, (config_problem(OPTION, path, problem, exposure.hint),), ())
-    warnings = [
-        config_problem(OPTION, path, *words) for words in _write_access_problems(settings, path)
-    ]
+        problem = _describe(exposure, path, "tamper with the agent's keys and saved state")
+        return StateDir(None, (config_problem(problem, exposure.hint),), ())
+    warnings = [config_problem(*words) for words in _write_access_problems(settings, path)]
     try:
         keys = _keys(path, settings)
     except KeysError as error:
-        fault = config_problem(OPTION, path, f"{error.file}: {error.problem}", error.hint)
+        fault = config_problem(f"{error.file}: {error.problem}", error.hint)
         return StateDir(None, (fault,), tuple(warnings))
     if keys is None:
         problem = f"there is no key in {KeyStore(path).own_path}, but {need}"
         hint = LOST_KEY_HINT if settings.require_keys else "Run 'supvisors keys init'"
-        faults = [config_problem(OPTION, path, problem, hint)] if need else []
+        faults = [config_problem(problem, hint)] if need else []
         return StateDir(None, tuple(faults), tuple(warnings))
-    warnings += [
-        config_problem(OPTION, path, *words) for words in _peer_key_problems(settings, keys)
-    ]
+    warnings += [config_problem(*words) for words in _peer_key_problems(settings, keys)]
     return StateDir(keys, (), tuple(warnings))
 
 
@@ -106,14 +91,14 @@ def check_logfile(
     exposure = exposed(path, users, to_groups=False)
     if exposure is None:
         return ()
-    problem = (
-        f"{exposure.problem}, so other users could make the agent overwrite any file that its "
-        "user can write to"
-    )
-    if exposure.path != path:
-        problem = f"{exposure.path}: {problem}"
-    file, line = where("logfile")
-    return (ConfigProblem(file, line, "logfile", path, problem, exposure.hint),)
+    risk = "make the agent overwrite any file that its user can write to"
+    problem = _describe(exposure, path, risk)
+    return (ConfigProblem(*where("logfile"), "logfile", path, problem, exposure.hint),)
+
+
+def _describe(exposure: Exposure, path: str, risk: str) -> str:
+    problem = f"{exposure.problem}, so other users could {risk}"
+    return problem if exposure.path == path else f"{exposure.path}: {problem}"
 
 
 def _why_keys_required(settings: Settings) -> str:
