@@ -35,7 +35,7 @@ from supvisors.client.errors import CommandError
 from supvisors.client.shell_command import shell_command
 from supvisors.config import AddressEntry, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
-from supvisors.daemon.host_facts import host_facts, reachable_address
+from supvisors.daemon.host_facts import reachable_address
 from supvisors.rules import find_files
 from supvisors.storage.directory_check import LOST_KEY_HINT
 from supvisors.storage.record_file import ROSTER
@@ -196,11 +196,7 @@ def _new_host(
         raise CommandError(problem, fix)
     host, port = parse_host_port(host_port)
     host = host or reachable_address()
-    if name != setup.reading.identifier and not host_facts().has(host.lower()):
-        raise CommandError(
-            f"{host} is not one of this host's IP addresses or names",
-            f"correct --at, or if the address is right, set identifier = {name} in [supervisord]",
-        )
+    setup.check_own_address(name, host)
     options = {
         "address_list": str(AddressEntry(name, host)),
         **({"internal_port": str(port)} if port else {}),

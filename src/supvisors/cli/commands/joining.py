@@ -47,7 +47,6 @@ from supvisors.client.supervisord import AgentClient
 from supvisors.config import AddressEntry, ConfigError, locate_in_files
 from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
-from supvisors.daemon.host_facts import host_facts
 from supvisors.daemon.private_files import make_directory
 from supvisors.domain.model import application_of
 from supvisors.domain.notice import WITNESS_NOTE
@@ -229,12 +228,7 @@ def _own_entry(
     if own.name == UNNAMED:
         problem = f"a host cannot be named {UNNAMED}, the default identifier of every supervisord"
         raise CommandError(problem, "choose another name with --name")
-    if own.name != setup.reading.identifier and not host_facts().has(own.host.lower()):
-        raise CommandError(
-            f"{own.host} is not one of this host's IP addresses or names",
-            f"correct --at, or if the address is right, set identifier = {own.name} in "
-            "[supervisord]",
-        )
+    setup.check_own_address(own.name, own.host)
     event_port = target.settings.event_port
     if event_port - (own.port or 0) in BUS_PORT_OFFSETS:
         problem = (

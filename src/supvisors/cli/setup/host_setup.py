@@ -124,6 +124,15 @@ class HostSetup:
     def has_section(self) -> bool:
         return bool(self.reading.parser.has_section(SECTION))
 
+    def check_own_address(self, name: str, host: str) -> None:
+        """Raise `CommandError` if the agent would not recognize this entry as its own host."""
+        if name != self.reading.identifier and not host_facts().has(host.lower()):
+            raise CommandError(
+                f"{host} is not one of this host's IP addresses or names",
+                f"correct --at, or if the address is right, set identifier = {name} in "
+                "[supervisord]",
+            )
+
     def check_interpreter(self, *, reload: bool) -> int:
         """Verify that supervisord's Python could load Supvisors with the planned configuration.
 
