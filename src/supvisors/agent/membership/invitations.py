@@ -172,7 +172,10 @@ class JoinService:
     # --- for the agent ---------------------------------------------------------------------
 
     def poll(self) -> None:
-        """Respond to the hosts that have joined the cluster, and discard expired invitations."""
+        """Respond to the hosts that have joined the cluster, and discard expired invitations.
+
+        Call it every tick and when the hosts change.
+        """
         if self._port is None:
             return
         for invitation in self._invitations:
