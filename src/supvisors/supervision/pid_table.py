@@ -29,6 +29,7 @@ VERSION: Final = 1
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 #: The file is rewritten when its obsolete lines outnumber the running processes by this much.
 STALE_LINES_MAX: Final = 1000
+STREAMS: Final = ("stdin", "stdout", "stderr")
 
 _BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
 
@@ -47,7 +48,8 @@ class PidEntry:
         descendants: during a health restart or a self-fenced run's stop, the PID and start time of
             each descendant. They count as part of the process, even after it has exited.
         cause: that of its stop if it is `stopping`, otherwise that of its start.
-        pipes: the inodes of its standard streams, which its descendants inherit.
+        pipes: the inodes of its standard streams, which its descendants inherit. They are in the
+            order of `STREAMS`, with 0 for an unused one. The tuple is empty if all are unused.
     """
 
     group: str
@@ -75,6 +77,11 @@ class PidEntry:
         """Whether it is being stopped for a restart after a failed liveness check."""
         is_unhealthy = self.run is not None and self.run.health is HealthState.UNHEALTHY
         return is_unhealthy and self.stopping
+
+    def pipe_of(self, stream: str) -> int:
+        """Return the inode of the pipe that supervisord made for one of `STREAMS`, or 0."""
+        # 3.0.0b3 omits an unused stream, which is normally the last one.
+        return dict(zip(STREAMS, self.pipes, strict=False)).get(stream, 0)
 
     def is_running(self) -> bool:
         """Return whether this process is still running, and its PID has not been reused."""

@@ -310,3 +310,67 @@ def test_orphaned_fastcgi_workers_are_replaced_so_that_their_socket_works(
         client.connect(str(path))
     assert after.isdisjoint(before)
     assert set(copies(host, "sleep 3000")) == after
+
+
+def write_talker(host: LiveHost, prelude: str = "", options: str = "") -> None:
+    """Configure a program that writes a line to each stream whenever the file `go` appears."""
+    (host.directory / "talk").write_text(
+        f"{prelude}\ntouch began\n"
+        "while :; do if rm go 2>&-; then echo out; echo err >&2; touch done; fi; sleep 0.05; done\n"
+    )
+    host.write(
+        "[program:talker]\ncommand = bash talk\ndirectory = %(here)s\nstartsecs = 0\n"
+        f"stopasgroup = true\nstdout_logfile = %(here)s/logs/out\n{options}\n"
+    )
+    (host.directory / "logs").mkdir()
+
+
+@pytest.mark.parametrize(
+    ("prelude", "options", "expected"),
+    [
+        pytest.param("", "", ("out\n", "err\n"), id="plain"),
+        pytest.param("", "redirect_stderr = true", ("out\nerr\n", ""), id="redirect_stderr"),
+        pytest.param("exec >&2 <&-", "", ("", "out\nerr\n"), id="merged"),
+        pytest.param("exec >/dev/null", "", ("", "err\n"), id="discarded"),
+        pytest.param("exec > >(sed -u s/^/my-/)", "", ("my-out\n", "err\n"), id="own-filter"),
+    ],
+)
+def test_output_of_an_adopted_process_reaches_its_logs(
+    host: LiveHost, probe: Probe, prelude: str, options: str, expected: tuple[str, str]
+) -> None:
+    write_talker(host, prelude, options or "stderr_logfile = %(here)s/logs/err")
+    logs = [host.directory / "logs" / name for name in ("out", "err")]
+    host.start()
+    wait_for((host.directory / "began").exists)
+    pid = host.wait_state("talker", "RUNNING")["pid"]
+
+    def logged() -> tuple[str, ...]:
+        return tuple(log.read_text() if log.exists() else "" for log in logs)
+
+    for count in (1, 2):
+        host.kill()
+        host.start()
+        (host.directory / "go").touch()
+        wanted = tuple(text * count for text in expected)
+        wait_for(lambda: logged() == wanted, lambda: f"{logged()}\n{host.log()}", 5)  # noqa: B023
+
+    assert host.info("talker")["pid"] == pid
+    assert host.ctl("tail", "talker").strip() == logged()[0].strip()
+    assert host.ctl("restart", "talker") == "talker: stopped\ntalker: started\n"
+
+
+def test_adopted_process_is_not_blocked_by_a_log_that_cannot_be_opened(
+    host: LiveHost, probe: Probe
+) -> None:
+    write_talker(host, "trap '' PIPE; echo() { head -c 1000000 /dev/zero; }")
+    host.start()
+    wait_for((host.directory / "began").exists)
+    host.kill()
+    (host.directory / "logs" / "out").unlink()
+    (host.directory / "logs" / "out").mkdir()
+
+    host.start()
+    (host.directory / "go").touch()
+
+    wait_for((host.directory / "done").exists, host.log, 5)
+    assert "cannot log the stdout of talker:talker" in host.log()

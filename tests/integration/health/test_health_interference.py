@@ -148,13 +148,21 @@ def test_checks_leave_the_last_descriptors_to_the_agent(tmp_path: Path) -> None:
         assert (shop.pid("web"), shop.host.agent_pid()) == (pid, agent)
 
 
-def test_log_check_of_an_adopted_process_reports_the_lost_output(tmp_path: Path) -> None:
-    with running_shop(tmp_path, {"web": ('<readiness log="up"/>', SLEEP)}) as shop:
+def test_log_check_of_an_adopted_process_passes_on_its_later_output(tmp_path: Path) -> None:
+    go = tmp_path / "go"
+    program = f'command = sh -c "until [ -e {go} ]; do sleep 0.1; done; echo up; exec sleep 1000"'
+    with running_shop(tmp_path, {"web": ('<readiness log="up"/>', program)}) as shop:
         shop.start("web")
         shop.wait("web", "WAITING", "the text was not found")
+        pid = shop.pid("web")
         shop.host.kill()
         shop.host.start()
-        wait_for(lambda: "was lost when its supervisord died" in shop.warnings(), every_s=0.1)
+        wait_for(lambda: "its supervisord" in shop.warnings(), every_s=0.1)
+
+        go.touch()
+        wait_for(lambda: "its supervisord" not in shop.warnings(), shop.warnings, 10, every_s=0.1)
+        shop.wait("web", "READY")
+        assert shop.pid("web") == pid
 
 
 def test_health_restart_keeps_the_arguments_and_ignores_autorestart(tmp_path: Path) -> None:

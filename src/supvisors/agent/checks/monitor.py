@@ -71,8 +71,8 @@ _NOT_LOGGED: Final = (
     "restart the process",
 )
 _OUTPUT_LOST: Final = (
-    "the output of the process was lost when its supervisord died",
-    "restart the process",
+    "the text was not found, but may have been lost when its supervisord died",
+    "restart the process if it is ready",
 )
 _FOREIGN_VARIABLE: Final = (
     "the check in the cluster's rules uses the environment of another host",
@@ -743,11 +743,8 @@ class Monitor:
         """Search the log files for the output that was written since the last attempt.
 
         Raises:
-            AttemptError: the text was not found, and the log of stdout cannot be read.
+            AttemptError: the text was not found, and some of the output cannot be searched.
         """
-        if self._facts.is_adopted:
-            raise AttemptError(*_OUTPUT_LOST)
-
         clean = without_timestamps if self._facts.has_timestamps else str
         pending = list(self._log_positions)
         is_logged = "stdout" in pending
@@ -769,6 +766,8 @@ class Monitor:
             if has_more:
                 pending.append(channel)
 
+        if self._facts.is_adopted:
+            raise AttemptError(*_OUTPUT_LOST)
         if not is_logged:
             self._has_lost_output = True
             raise AttemptError(*_NOT_LOGGED)

@@ -42,7 +42,7 @@ from supvisors.plugin.logs.log_reading import ProgramLog
 from supvisors.plugin.logs.ready_line import ReadyLine
 from supvisors.plugin.logs.timestamps import stamp_lines
 from supvisors.plugin.rpc.callers import is_local
-from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
+from supvisors.supervision.pid_table import STREAMS, PidEntry, boot_ns, start_time
 from supvisors.supervision.process_tree import has_other_end
 from supvisors.supervision.runs.programs import Program
 from supvisors.text.timestamps import LineStamper
@@ -162,8 +162,7 @@ class ProcessHooks:
     def _override_spawn(self) -> None:
         process = self.process
         record_start = self._guard.wrap(self.causes.record_start, None)
-        watch_logs = self._guard.wrap(self._watch_logs, None)
-        stampers = {each: LineStamper() for each in self.logs if has_timestamps(process.config)}
+        watch_logs = self._guard.wrap(self.watch_logs, None)
         prepare_logs = self._guard.wrap(create_directories, None)
         prepare_logs(process.config, is_start=False)
         spawn = process.spawn
@@ -178,7 +177,7 @@ class ProcessHooks:
                 return spawn()
             finally:
                 self._flush(self)
-                watch_logs(stampers)
+                watch_logs()
                 if not process.pid:
                     forget_closed_pipes(process)
 
@@ -296,8 +295,12 @@ class ProcessHooks:
                 "on processes and open files, and that supervisord's Python has ctypes"
             ) from error
 
-    def _watch_logs(self, stampers: dict[str, LineStamper]) -> None:
-        """Observe the log files that Supervisor has opened for a new run, and the output."""
+    @functools.cached_property
+    def _stampers(self) -> dict[str, LineStamper]:
+        return {each: LineStamper() for each in self.logs if has_timestamps(self.process.config)}
+
+    def watch_logs(self) -> None:
+        """Observe the output and the open log files of a new or adopted process."""
         if self.ready_line is not None:
             self.ready_line.watch(self.process)
 
@@ -311,8 +314,8 @@ class ProcessHooks:
                     log = self.logs[dispatcher.channel]
                     log.watch(handler, self._guard.wrap)
                     self.log_starts[dispatcher.channel] = log.observed_end()
-                    if dispatcher.channel in stampers:
-                        stamp_lines(handler, stampers[dispatcher.channel])
+                    if dispatcher.channel in self._stampers:
+                        stamp_lines(handler, self._stampers[dispatcher.channel])
 
     def _override_causes(self) -> None:
         process = self.process
@@ -428,16 +431,16 @@ class ProcessHooks:
         )
 
     def _pipes_in_use(self) -> tuple[int, ...]:
-        """Return the inodes of the standard streams that some process still has open."""
-        inodes = []
-        for name in ("stdin", *CHANNELS):
+        """Return `PidEntry.pipes` for the standard streams that some process still has open."""
+        inodes = [0] * len(STREAMS)
+        for index, name in enumerate(STREAMS):
             pipe = self.process.pipes.get(name)
 
             # If supervisord was started without standard streams, our end can take their place.
             # The agent would then treat supervisord as a descendant of the program.
             if pipe is not None and pipe > _STDERR_FD and has_other_end(pipe):
-                inodes.append(os.fstat(pipe).st_ino)
-        return tuple(inodes)
+                inodes[index] = os.fstat(pipe).st_ino
+        return tuple(inodes) if any(inodes) else ()
 
     def note_survival(self, entry: PidEntry) -> None:
         """Record that the process was adopted from an earlier supervisord, and keep its cause."""

@@ -1,7 +1,7 @@
 """Adopts the processes that a killed supervisord has left running, so they do not run twice.
 
 Supervisor treats an adopted process like any other, and `autostart` does not start a second copy.
-Only its output and exit status are unavailable. It is not a child of this supervisord, so its exit
+Only its input and exit status are unavailable. It is not a child of this supervisord, so its exit
 causes no SIGCHLD and is detected by polling a pidfd instead.
 """
 
@@ -22,12 +22,14 @@ from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_NOTHING, CauseCode, Phase, ProcessCause
 from supvisors.plugin.config.own_instance import own_instance
-from supvisors.plugin.control.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.plugin.control.process_hooks import CHANNELS, UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_programs.agent_program import is_agent, is_own_program
+from supvisors.plugin.recovery.output import reconnect
 from supvisors.plugin.recovery.pid_table import PidTable
 from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
 from supvisors.supervision.pid_table import PidEntry, boot_ns
+from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.tracker import RunTracker
 
 if TYPE_CHECKING:
@@ -88,10 +90,12 @@ class Takeover:
             on_replaced: called when a process that is being replaced exits, such as the old agent.
         """
         self._socket_map = socket_map
+        scan = functools.cache(ProcessTree)
         for process, entry in self._adopted:
             hooks = hooks_of(process)
             assert hooks is not None, "hooks are installed before exits are watched"
             hooks.note_survival(entry)
+            self._guard.wrap(self._resume_logs, None)(hooks, entry, scan)
             self._watch_exit(entry, functools.partial(self._on_exit, process, entry))
             if not self._tracker.is_active(entry.namespec):
                 with hooks.causes.attributed_to(entry.cause if entry.stopping else BY_NOTHING):
@@ -191,9 +195,22 @@ class Takeover:
         self._guard.log(
             "warn",
             f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "
-            "died: this supervisord takes the process over, so it is not started again. Its output "
-            "is lost until you restart the process",
+            "died: this supervisord takes the process over, so it is not started again",
         )
+
+    def _resume_logs(
+        self, hooks: ProcessHooks, entry: PidEntry, scan: Callable[[], ProcessTree]
+    ) -> None:
+        for channel in CHANNELS:
+            try:
+                reconnect(hooks.process, entry, channel, scan)
+            except OSError as error:
+                self._guard.log(
+                    "warn",
+                    f"cannot log the {channel} of {entry.namespec} after its adoption ({error}). "
+                    "Hint: restart the process if you need that output",
+                )
+        hooks.watch_logs()
 
     def _replace(self, entry: PidEntry) -> None:
         """Stop a process that the killed supervisord left, instead of adopting it.
@@ -261,7 +278,12 @@ class Takeover:
         if _AGENT in self._replacing:
             self._end_reported_runs()
         self._adopted.remove((process, entry))
+        readers = list(process.dispatchers.values())
         process.finish(entry.pid, UNKNOWN_STATUS)
+        if not process.dispatchers:
+            # The loop still calls them in this iteration, when a new file may have their numbers.
+            for reader in readers:
+                reader.fd = -1
 
         if hooks.group in self._strays and self._supervisord.remove_process_group(hooks.group):
             self._strays.discard(hooks.group)
