@@ -15,6 +15,7 @@ from supervisor.options import VERSION
 from supervisor.process import Subprocess
 
 from supvisors import __version__
+from supvisors.domain.runs import ProgramReport
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.config import config_hook
 from supvisors.plugin.config.own_instance import own_instance
@@ -42,7 +43,7 @@ from supvisors.plugin.update.group_update import GroupUpdate
 from supvisors.supervision import fence_guard
 from supvisors.supervision.dispatcher import SocketMap
 from supvisors.supervision.liveness_probe import ProbePort
-from supvisors.supervision.run_json import instructions_from_json, report_to_json
+from supvisors.supervision.run_json import instructions_from_json
 from supvisors.text.expansion import without_environment
 
 if TYPE_CHECKING:
@@ -179,13 +180,13 @@ class Assembly:
         self._guard.wrap(self._probe_port.begin, None)(socket_map)
         self._directory.open(listener, socket_map)
 
-    def _ended_runs(self) -> list[dict[str, Any]]:
+    def _ended_runs(self) -> list[ProgramReport]:
         if monotonic_ns() / 1e9 < self._heartbeat_s + AGENT_SILENCE_S:
             return []
         ended = self.runs.tracker.final_runs(self._heartbeat_s - AGENT_SILENCE_S)
         for report in ended:
             self.runs.tracker.failover.release(report.namespec)
-        return list(map(report_to_json, ended))
+        return ended
 
     def _hook_fork_and_reap(self) -> None:
         """Apply the stops that the agent has left during a stall, wherever supervisord resumes.

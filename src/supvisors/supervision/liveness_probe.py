@@ -6,7 +6,8 @@ the agent runs it instead. The secret and the address survive a restart of the a
 A peer sends requests `<nonce> <proof>\n`. The first request on a connection could be a replay, so
 the response is only `<proof> <challenge>\n`, with a random challenge. The proof of each later
 request covers that challenge and a sequence number, and the response is `<proof> <JSON>\n`.
-Responses are authenticated but not encrypted, because the standard library has no cipher.
+Responses are authenticated but not encrypted, because the standard library has no cipher. They
+therefore carry no error message, which could quote the configuration.
 
 The server never blocks, and limits the number of connections and their input. A client without the
 secret is disconnected without a response. Connections stay open between requests, because a closed
@@ -24,9 +25,12 @@ import re
 import socket
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any, Protocol
 
+from supvisors.domain.runs import ProgramReport
 from supvisors.supervision.dispatcher import ReadDispatcher, SocketMap
+from supvisors.supervision.run_json import report_to_json
 
 #: The limit on authenticated connections. Above it, the longest idle one is closed.
 PEERS_MAX = 64
@@ -46,6 +50,8 @@ FULL_ERRNOS = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 
 REQUEST_PATTERN = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
+#: The errors of a run that consist of fixed words and an exit status.
+_EXIT_STATUS = re.compile(r"(exited too quickly, (with|by) |killed by )?(exit code|signal) \d+")
 
 #: The secret, the IP address to listen at or '*', and the port.
 ProbeEndpoint = tuple[str, str, int]
@@ -71,6 +77,17 @@ def request_proof(secret: str, nonce: str, challenge: str, sequence: int) -> str
         sequence: the number of earlier requests on the connection.
     """
     return proof(secret, "peer", nonce, f"{challenge} {sequence}" if challenge else "")
+
+
+def _public_json(report: ProgramReport) -> dict[str, Any]:
+    """Return the report on an ended run without the texts that can quote a command or a check."""
+    run = report.run
+    assert run is not None, "only a run can have ended"
+    error = run.error
+    if error and not _EXIT_STATUS.fullmatch(error):
+        error = "see supervisord's log on that host"
+    run = replace(run, error=error, health_reason="")
+    return report_to_json(ProgramReport(report.namespec, report.highest_run_id, run))
 
 
 class Reporter(Protocol):
@@ -179,8 +196,8 @@ class ProbePort(ReadDispatcher):
 
     Args:
         boot: the ID of this incarnation of supervisord.
-        agent: returns the agent's status, as in `ProbeReport`, and the reason for it.
-        ended: returns the runs that have finally ended since the agent went down, as JSON objects.
+        agent: returns the agent's status, as in `ProbeReport`, and a fixed text that explains it.
+        ended: returns the runs that have finally ended since the agent went down.
 
     Attributes:
         secret: the key for proofs; '' until an agent has provided it.
@@ -192,7 +209,7 @@ class ProbePort(ReadDispatcher):
         reporter: Reporter,
         boot: str,
         agent: Callable[[], tuple[str, str]],
-        ended: Callable[[], list[dict[str, Any]]] = list,
+        ended: Callable[[], list[ProgramReport]] = list,
     ) -> None:
         self.reporter = reporter
         self.secret = ""
@@ -273,7 +290,7 @@ class ProbePort(ReadDispatcher):
             "why": why[:WHY_CHARACTERS_MAX],
         }
         if ended := self._ended():
-            status["ended"] = ended
+            status["ended"] = list(map(_public_json, ended))
         return json.dumps({**status, "reloads": True} if reloads else status)
 
     def enforce_limits(self) -> None:

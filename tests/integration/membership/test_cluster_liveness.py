@@ -6,9 +6,12 @@ detected immediately.
 
 from __future__ import annotations
 
+import json
 import os
 import re
+import shutil
 import signal
+import socket
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -18,6 +21,8 @@ from typing import Any, Final
 import pytest
 
 from supvisors.config import PROBE_PORT_OFFSET
+from supvisors.supervision.liveness_probe import request_proof
+from supvisors.supervision.pid_table_files import SECRET_NAME
 from tests.support.live.cluster import LONG, QUICK_LIMIT_S, LiveCluster, now, pause
 from tests.support.live.harness import LiveHost, descriptors, wait_for
 from tests.support.live.managed import (
@@ -207,3 +212,42 @@ def _listening(host: LiveHost) -> list[str]:
     return [
         fields[1] for fields in lines if fields[3] == "0A" and f"socket:[{fields[9]}]" in sockets
     ]
+
+
+def probe_response(host: LiveHost) -> str:
+    """Probe a host as its peers do, and return the response as it crosses the network."""
+    (directory,) = host.pid_tables()
+    secret, address, port = json.loads((directory / SECRET_NAME).read_text())
+    nonce = "0" * 32
+    payload = ""
+    with socket.create_connection((address, port), 5) as sock, sock.makefile() as lines:
+        for sequence in range(2):  # the first response is the challenge
+            sock.sendall(f"{nonce} {request_proof(secret, nonce, payload, sequence)}\n".encode())
+            payload = lines.readline().strip().partition(" ")[2]
+    return payload
+
+
+def test_probe_response_quotes_nothing_from_the_configuration(tmp_path: Path) -> None:
+    command = tmp_path / "private-path" / "sleep"
+    command.parent.mkdir()
+    command.symlink_to(shutil.which("sleep") or "")
+    program = (
+        f"[group:shop]\nprograms = database\n[program:database]\ncommand = {command} 1000\n"
+        "autostart = false\nautorestart = true\nstartretries = 0\n"
+    )
+    with managed(tmp_path, rules(["beta"]), written=program) as hosts:
+        hosts.start()
+        beta = hosts.by_name["beta"]
+        pid = beta.wait_state(DATABASE, "RUNNING")["pid"]
+        wait_probed(hosts, "beta")
+
+        with refused(beta):
+            beta.wait_state("supvisors", "FATAL")
+            command.unlink()
+            os.kill(pid, signal.SIGKILL)
+            wait_for(lambda: "ended" in probe_response(beta), beta.log, 20, every_s=0.2)
+            response = probe_response(beta)
+
+            assert [word for word in ("sixty", "private-path") if word in response] == []
+            assert json.loads(response)["agent"] == "refused"
+            wait_for(lambda: "supvisors check" in str(hosts.status("alpha")["warnings"]))

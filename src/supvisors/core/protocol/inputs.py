@@ -409,7 +409,7 @@ class ProbeReport:
             options, or `dies` repeatedly. `orphaned` means that supervisord is dead, and that the
             agent responds on behalf of the programs that still run. `incompatible` means that the
             agent uses another bus version.
-        why: for `refused`, the configuration error in one line.
+        why: for `refused` and `dies`, the kind of failure. It is only displayed.
         ended: runs that have finally ended since the agent went down.
     """
 

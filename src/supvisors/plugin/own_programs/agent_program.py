@@ -19,7 +19,6 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import ProcessStates, getProcessStateDescription
 
 from supvisors.plugin.config.config_hook import PATHS
-from supvisors.plugin.control.process_hooks import spawn_error_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_programs.http_program import is_http_server
 from supvisors.plugin.own_programs.own_program import STABLE_S, OwnProgram
@@ -100,18 +99,19 @@ class AgentProgram(OwnProgram):
         """Return the agent's status and its reason, for peers that cannot reach the agent.
 
         The status is `runs`, `stopped` (by an operator), `refused` (it rejected its configuration)
-        or `dies` (it keeps exiting).
+        or `dies` (it keeps exiting). The reason crosses the network unencrypted, so it is a fixed
+        text: the error itself can quote the configuration.
         """
         if self.config_error:
-            return "refused", self.config_error
+            return "refused", "invalid configuration; 'supvisors check' on that host shows why"
         process = self.process()
         if process is None or process.state in (ProcessStates.STOPPED, ProcessStates.STOPPING):
             return "stopped", ""
         if self.wait_reason:
-            return "dies", self.wait_reason
+            return "dies", "a port, an address or a file is not available yet"
         is_steady = time.monotonic() >= self._started_s + STABLE_S
         if not process.pid or (self.exit_count > 1 and not is_steady):
-            return "dies", spawn_error_of(process)
+            return "dies", "its process exits or cannot be spawned"
         return "runs", ""
 
     def _on_state(self, event: events.ProcessStateEvent) -> None:
