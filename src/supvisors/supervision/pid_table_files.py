@@ -19,8 +19,10 @@ import stat
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from supvisors.supervision.instance import Instance, owner_of
-from supvisors.supervision.pid_table import survivors
+from supvisors.files.reading import read_whole
+from supvisors.files.writing import new_version
+from supvisors.supervision.instance import OWNER_NAME, Instance, owner_of
+from supvisors.supervision.pid_table import FILE_BYTES_MAX, survivors
 
 #: In order of preference. Only root can write to the first.
 PARENTS: Final = ("/run", "/dev/shm", "/tmp")
@@ -66,3 +68,40 @@ def remove_stale() -> list[Instance]:
                 remove(directory)
                 removed.append(owner)
     return removed
+
+
+class TableCopy:
+    """A copy in memory of the files that a dead supervisord has left for its successor.
+
+    systemd-logind deletes a user's files in /dev/shm when that user logs out. A running supervisord
+    writes its files again by itself. The copy is empty if the files belong to another user.
+    """
+
+    def __init__(self, table_path: str) -> None:
+        self._directory = os.path.dirname(table_path)
+        self._files: dict[str, bytes] = {}
+        if not is_trusted(self._directory, {os.geteuid()}):
+            return
+
+        # The successor finds the directory by its owner's record, so that is written last.
+        for name in (TABLE_NAME, SECRET_NAME, OWNER_NAME):
+            with contextlib.suppress(OSError):
+                path = os.path.join(self._directory, name)
+                self._files[path] = read_whole(path, FILE_BYTES_MAX, {os.geteuid()})
+
+    def restore(self) -> None:
+        """Write the files that are missing. After an error, the next call tries again."""
+        missing = [path for path in self._files if not os.path.lexists(path)]
+        if not missing:
+            return
+
+        with contextlib.suppress(OSError):
+            os.makedirs(self._directory, 0o700, exist_ok=True)
+            if not is_trusted(self._directory, {os.geteuid()}):
+                return
+            os.chmod(self._directory, 0o755)
+            for path in missing:
+                with new_version(path, replace=False, syncs=False) as stream:
+                    if os.path.basename(path) != SECRET_NAME:
+                        os.fchmod(stream.fileno(), 0o644)
+                    stream.write(self._files[path])

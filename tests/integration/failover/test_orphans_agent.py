@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 
 import pytest
@@ -70,3 +71,15 @@ def test_next_supervisord_replaces_a_frozen_old_agent(
     host.start()
     assert not alive(pids["supvisors"])
     assert not left.exists(), "the next supervisord removes the old sockets"
+
+
+def test_programs_are_adopted_after_the_pid_table_was_deleted_without_a_supervisord(
+    host: LiveHost, received: ReceivedEvents, pids: dict[str, int]
+) -> None:
+    """systemd-logind empties a user's part of /dev/shm when that user logs out."""
+    (directory,) = host.pid_tables()
+    shutil.rmtree(directory)
+    wait_for(host.pid_tables, "the agent restores the table", 5, every_s=0.1)
+    host.start()
+    assert host.info("radio")["pid"] == pids["radio"]
+    assert host.pid_tables() == [directory]

@@ -374,3 +374,16 @@ def test_adopted_process_is_not_blocked_by_a_log_that_cannot_be_opened(
 
     wait_for((host.directory / "done").exists, host.log, 5)
     assert "cannot log the stdout of talker:talker" in host.log()
+
+
+def test_programs_are_adopted_after_the_pid_table_was_deleted_under_supervisord(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(SLEEPER)
+    host.start()
+    pid = host.wait_state("sleeper", "RUNNING")["pid"]
+    (directory,) = host.pid_tables()
+    shutil.rmtree(directory)
+    wait_for(host.pid_tables, "supervisord writes the table again", every_s=0.1)
+    kill_and_start(host)
+    assert copies(host) == [pid] == [host.info("sleeper")["pid"]]

@@ -37,6 +37,7 @@ from supvisors.supervision.pid_table import (
     start_time,
     survivors,
 )
+from supvisors.supervision.pid_table_files import TableCopy
 from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -168,6 +169,7 @@ class OrphanKeeper:
         Args:
             pid_table_path: the file in which supervisord listed its running programs.
         """
+        table_copy = TableCopy(pid_table_path)
         try:
             found = self._survivors(pid_table_path, supervisord_pid)
         except PidTableReplacedError:  # a new supervisord now manages the programs
@@ -198,7 +200,7 @@ class OrphanKeeper:
         self._log.write(
             "warn", "programs are still running after supervisord died", [("count", len(left))]
         )
-        self._poll_periodically()
+        self._poll_periodically(table_copy)
 
     def _stop_abandoned_descendants(self, pid_table_path: str, supervisord_pid: int) -> None:
         """Stop what is left of the programs whose main process has exited before this moment.
@@ -358,10 +360,11 @@ class OrphanKeeper:
             self._remainders[name].kill()
         self._loop.call_later(POLL_PERIOD_S, self._kill, entry)
 
-    def _poll_periodically(self) -> None:
+    def _poll_periodically(self, table_copy: TableCopy) -> None:
         self._poll()
         if not self._is_closed:
-            self._loop.call_later(POLL_PERIOD_S, self._poll_periodically)
+            table_copy.restore()
+            self._loop.call_later(POLL_PERIOD_S, self._poll_periodically, table_copy)
 
     def _poll(self) -> None:
         """Report the processes that have exited, and finish when none is left."""
