@@ -19,8 +19,8 @@ OPTION = "state_dir"
 _SET_HINT = "Set an absolute path, for example: state_dir = %(here)s/state"
 LOST_KEY_HINT = (
     "If this host has lost its state_dir, restore it, or join the cluster again as described in "
-    "docs/operations.md#rejoining-after-a-loss-of-state. Run 'supvisors keys init' only if the "
-    "cluster has no other host"
+    "docs/operations.md#rejoining-after-a-loss-of-state. Run 'supvisors keys init --force' only "
+    "if the cluster has no other host"
 )
 
 

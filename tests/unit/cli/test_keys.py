@@ -59,6 +59,34 @@ def test_init_prints_the_next_steps_and_never_overwrites_a_key(conf: Path) -> No
     assert store(conf).public() == public
 
 
+def set_up_by_command(tmp_path: Path, address_list: str) -> Path:
+    """Write the options that `init` or `cluster join` leaves, and return the file."""
+    options = f"address_list = {address_list}\nstate_dir = %(here)s/state\nrequire_keys = true\n"
+    return write(tmp_path, f"{BASE}[supvisors]\n{options}")
+
+
+def test_init_needs_force_on_a_first_host_that_has_lost_its_state(tmp_path: Path) -> None:
+    conf = set_up_by_command(tmp_path, "<alpha>192.0.2.1")
+    words = ("second cluster", "rejoining-after-a-loss-of-state", "--force")
+    check_one_line(run("keys", "init", "-c", conf), 1, *words)
+    assert not store(conf).has_own()
+
+    assert run("keys", "init", "--force", "-c", conf).returncode == 0
+    check_one_line(run("keys", "init", "-c", conf), 1, "never overwritten")
+
+
+def test_init_replaces_a_revoked_key_of_a_first_host_that_has_its_roster(tmp_path: Path) -> None:
+    conf = set_up_by_command(tmp_path, "<alpha>192.0.2.1")
+    (tmp_path / "state").mkdir(0o700)
+    (tmp_path / "state" / "roster.json").touch()
+    assert run("keys", "init", "-c", conf).returncode == 0
+
+
+def test_init_accepts_require_keys_on_a_host_that_needs_others_for_a_quorum(tmp_path: Path) -> None:
+    conf = set_up_by_command(tmp_path, "<alpha>192.0.2.1, <beta>192.0.2.2, <gamma>192.0.2.3")
+    assert run("keys", "init", "-c", conf).returncode == 0
+
+
 @pytest.mark.parametrize("name", ["beta", "gamma"])
 def test_remove_deletes_the_key_of_a_host(name: str, conf: Path) -> None:
     store(conf).init()

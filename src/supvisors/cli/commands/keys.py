@@ -7,6 +7,7 @@ scripts can capture it.
 from __future__ import annotations
 
 import json
+import os
 import sys
 
 import click
@@ -19,9 +20,10 @@ from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.errors import print_notice
 from supvisors.cli.setup.conf_option import conf_option
-from supvisors.cli.setup.key_target import key_target_of
+from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
+from supvisors.storage.record_file import ROSTER
 
 
 @top_level("Manage access", 10)
@@ -63,10 +65,20 @@ json_option = click.option("--json", "as_json", is_flag=True, help="Print one JS
 
 @keys.subcommand("init")
 @conf_option
-def init(conf: str | None = None) -> None:
+@click.option("--force", is_flag=True, help="Replace the lost key of a cluster's only host.")
+def init(conf: str | None = None, force: bool = False) -> None:
     """Create the key of this host. An existing key is never overwritten."""
     target = key_target_of(conf)
     with target.open(create=True) as store:
+        if not force and not store.has_own() and _may_have_forgotten_its_cluster(target):
+            raise CommandError(
+                f"no key was created, because this host has lost its state in "
+                f"{target.settings.state_dir} (require_keys is set). With a new key it would form "
+                "a second cluster, and run the programs of the other hosts again",
+                "restore that directory, or remove this host from the cluster and invite it again "
+                "as described in docs/operations.md#rejoining-after-a-loss-of-state. If the "
+                "cluster has no other host, add --force",
+            )
         public = store.init()
     print_notice(
         f"created {target.store.own_path}; to use the key, run: supervisorctl restart supvisors"
@@ -74,6 +86,18 @@ def init(conf: str | None = None) -> None:
     print_notice(
         f"on each other host, run: supvisors keys add {target.settings.local.name} '{public}'"
     )
+
+
+def _may_have_forgotten_its_cluster(target: KeyTarget) -> bool:
+    """Return whether a host that has had a key would now become master without any other host.
+
+    `supvisors init` lists only the first host in `address_list`. The hosts that join later are in
+    its roster, which it still has if an operator has deleted only a compromised key.
+    """
+    settings = target.settings
+    is_only_voter = list(settings.voters or target.names) == [settings.local.name]
+    has_roster = os.path.exists(os.path.join(settings.state_dir or "", ROSTER.file_name))
+    return settings.require_keys and is_only_voter and not has_roster
 
 
 @keys.subcommand("show")
