@@ -254,10 +254,7 @@ class Journal:
                 )
             )
         if self.lost_count:
-            title = (
-                f"{self.lost_count} events are missing from the event journal in {self.directory}"
-            )
-            found.append(Notice("journal_incomplete", title))
+            found.append(loss_warning(self.lost_count, self.directory))
         return found
 
     def close(self) -> None:
@@ -489,6 +486,12 @@ class Journal:
         self._deliver(
             partial(self._log.write, level, "the event journal can be written again", facts)
         )
+
+
+def loss_warning(count: int, directory: str) -> Notice:
+    """Return the warning that a journal lacks some events."""
+    title = f"{count} events are missing from the event journal in {directory}"
+    return Notice("journal_incomplete", title)
 
 
 def _prepare_directory(directory: str, log: Log) -> None:

@@ -13,7 +13,7 @@ from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.formats.versions import NewerFormatError
 from supvisors.journal import write_buffer
-from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
+from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal, loss_warning
 from supvisors.journal.pages import Deliver, reraise
 from supvisors.journal.records import CorruptJournalError
 from supvisors.wire.dialect2 import Source
@@ -97,10 +97,7 @@ class PendingJournal:
         """Return why the journal is not open, and how many events it will lack."""
         found = [self._why_not_open()]
         if self.lost_count:
-            title = (
-                f"{self.lost_count} events are missing from the event journal in {self.directory}"
-            )
-            found.append(Notice("journal_incomplete", title))
+            found.append(loss_warning(self.lost_count, self.directory))
         return found
 
     def _why_not_open(self) -> Notice:
