@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.supervision.pid_table import boot_id
 from supvisors.wire.sync.watermarks import Cursor
 from tests.support.cli.harness import check_one_line, run
 from tests.support.docs.pages import BLOCK, read
@@ -61,3 +62,28 @@ def test_documented_event_log_continues_after_a_kill(tmp_path: Path) -> None:
         assert [line["body"]["state"] for line in events] == [10, 20, 40, 0]
         assert {line["facts"]["cause"] for line in events} == {"operator"}
         check_foreign_cursor(host, cursor)
+
+
+def test_documented_event_log_repeats_the_lines_that_a_power_cut_may_have_lost(
+    tmp_path: Path,
+) -> None:
+    log = tmp_path / "events.jsonl"
+    cursor = tmp_path / "events.cursor"
+    with serving(tmp_path, CAMERA + documented_program(tmp_path)) as host:
+        wait_for(cursor.exists, (tmp_path / "events.err").read_text)
+        pid = host.wait_state("event_log", "RUNNING")["pid"]
+        host.ctl("start", "camera")
+        wait_for(lambda: len(camera_events(log)) == 2, log.read_text)
+
+        # A power cut leaves the synced files of another boot, and a log that lacks its last lines.
+        os.kill(pid, signal.SIGSTOP)
+        log.write_text("")
+        for file in tmp_path.glob("events.cursor.*"):
+            file.write_text(file.read_text().replace(boot_id(), "another-boot"))
+        os.kill(pid, signal.SIGKILL)
+        wait_for(lambda: len(camera_events(log)) == 2, log.read_text)
+        assert [line["body"]["state"] for line in camera_events(log)] == [10, 20]
+
+        # After an orderly stop, a reboot repeats nothing.
+        host.ctl("stop", "event_log")
+        assert list(tmp_path.glob("events.cursor*")) == [cursor]

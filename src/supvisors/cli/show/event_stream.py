@@ -138,7 +138,7 @@ class _Progress:
         if not os.path.samestat(self._output, os.fstat(sys.stdout.fileno())):
             return
 
-        self.close()
+        self._cancel_timer()
         self._timer = asyncio.get_running_loop().call_later(SAVE_PERIOD_S, self._save_unprinted)
 
         if (cursor := self._stream.cursor) is not None:
@@ -156,7 +156,12 @@ class _Progress:
             )
 
     def close(self) -> None:
-        """Stop saving periodically."""
+        """Stop saving."""
+        self._cancel_timer()
+        if self._query.cursor_file is not None:
+            self._query.cursor_file.close()
+
+    def _cancel_timer(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
 
