@@ -56,12 +56,12 @@ def _programs(application: ManagedApplication) -> dict[str, Program]:
 
 def _change(label: str, before: _Declared | None, after: _Declared) -> Iterator[str]:
     """Yield a line with the changed settings. Implied ones appear only if no other has changed."""
-    new = _elements(after.rule)
+    new = _settings(after)
     if before is None:
         values = ", ".join(f"{name} {new[name]}" for name in new if name in after.lines)
         yield f"+ {label}: {hide_url_secrets(values)}" if values else f"+ {label}"
         return
-    old = _elements(before.rule)
+    old = _settings(before)
     if changed := [name for name in new if old[name] != new[name]]:
         names = [name for name in changed if name in before.lines or name in after.lines] or changed
         yield f"~ {label}: " + ", ".join(_difference(name, old[name], new[name]) for name in names)
@@ -79,6 +79,15 @@ def _difference(name: str, old: str, new: str) -> str:
     if old_target != new_target and hide_url_secrets(old_target) == hide_url_secrets(new_target):
         text += " (the path or the credentials of the URL have changed)"
     return text
+
+
+def _settings(declared: _Declared) -> dict[str, str]:
+    elements = _elements(declared.rule)
+
+    # The rule of an application has 0 both for a suspension and for no self-fencing.
+    if isinstance(declared, ManagedApplication):
+        elements["self_fence"] = _elements(declared.default_process_rule)["self_fence"]
+    return elements
 
 
 def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:

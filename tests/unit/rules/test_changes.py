@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from supvisors.rules import ClusterRules, parse_rules
 from supvisors.rules.changes import changes
 
@@ -52,3 +54,16 @@ def test_a_new_path_of_a_check_is_noted_but_not_shown() -> None:
     (line,) = changes(with_path("health"), with_path("helth"))
     assert line.endswith("(the path or the credentials of the URL have changed)")
     assert "helth" not in line
+
+
+def test_self_fence_of_an_application_is_shown_as_its_programs_get_it() -> None:
+    def with_fence(value: str) -> ClusterRules:
+        fence = f"<self_fence>{value}</self_fence>" if value else ""
+        return parsed(f'<application name="a"><failover>together</failover>{fence}</application>')
+
+    steps = [with_fence(value) for value in ("auto", "", "0", "suspend")]
+    assert [next(changes(old, new), "") for old, new in pairwise(steps)] == [
+        "~ application a: self_fence auto -> suspend",
+        "~ application a: self_fence suspend -> 0",
+        "~ application a: self_fence 0 -> suspend (explicit)",
+    ]
