@@ -174,7 +174,7 @@ model:  ## model-check the replication of the table and the self-fencing permits
 bench: $(DEV)  ## measure event latency, idle cost, health checks and the log viewer (eight minutes)
 	$(BIN)/python bench/run.py $(ARGS)
 
-bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare failovers (needs root; twelve minutes)
+bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare failovers (needs root; ten minutes)
 	@sh $(SETUP) failover
 	@$(BIN)/python -m bench.failover $(ARGS)
 

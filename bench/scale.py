@@ -29,7 +29,7 @@ from supvisors.agent.serving.forked import TIMEOUT_S
 from supvisors.core.protocol.outputs import Output
 from tests.support.core.large import PROCESSES, CoreWithManyPeers
 
-SIZES = (10, 100, 300, 1000, 3000)
+SIZES = (10, 100, 300, 1000)
 STEPS = (
     "unchanged beat",
     "changed beat",

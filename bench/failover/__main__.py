@@ -1,6 +1,6 @@
 """Measures what a client sees while each system keeps one service running on three hosts.
 
-    make bench-failover                       outages and idle cost by default, twelve minutes
+    make bench-failover                       outages and idle cost by default, ten minutes
     make bench-failover ARGS=tuned            short timeouts and other fencing, five minutes
     make bench-failover ARGS=hangs            hangs with equal health checks, four minutes
     make bench-failover ARGS=fences           overlaps and needless stops of self_fence, six minutes
