@@ -60,6 +60,7 @@ class Guard:
         self._issuer = PermitIssuer(host.monotonic_s, host.standing_permits, self._store)
         self._wake_s = math.inf
         self._sent_s = 0.0
+        self._unread: list[bool] = []
         self.is_suspended = False
 
     @property
@@ -120,7 +121,8 @@ class Guard:
             self.is_suspended = has_expired
             if has_expired and not self._supervisord.idle:
                 self._network.suspensions.append((self._host.address, self._host.scheduler.now_s))
-            self._host.when_awake(lambda supervisord: supervisord.follow_permit(has_expired))
+            self._unread.append(has_expired)
+            self._host.when_awake(self._report)
         self._network.check_one_copy()
         self._renew(now_s)
 
@@ -129,6 +131,11 @@ class Guard:
         if due_s < self._wake_s:
             self._wake_s = due_s
             self._host.scheduler.schedule(due_s - now_s, lambda: self._wake(due_s))
+
+    def _report(self, supervisord: Supervisord) -> None:
+        # The socket keeps a report behind those that were sent while supervisord was frozen.
+        while self._unread and supervisord is self._supervisord:
+            supervisord.follow_permit(self._unread.pop(0))
 
     def _renew(self, now_s: float) -> None:
         if self._supervisord.guarded_runs() and not _is_frozen(self._host):
