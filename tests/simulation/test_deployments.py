@@ -10,17 +10,19 @@ from supvisors.core.orchestration.cleanup import MISSING_S
 from supvisors.domain.deployments import DeploymentState, StepState
 from tests.support.checker.history import NEVER
 from tests.support.sim.deployment_scenarios import (
+    DASHBOARD,
     DEPLOYMENT_PATCHES,
     WEB,
     Script,
     fault,
     split_pair,
     together,
+    wandering_dashboard,
 )
 from tests.support.sim.generator import TOPOLOGIES, find_world
 from tests.support.sim.releases import Version
 from tests.support.sim.runs import run_world
-from tests.support.sim.workload import Program
+from tests.support.sim.workload import Key, Program
 from tests.support.sim.world import World
 
 pytestmark = pytest.mark.slow
@@ -93,6 +95,17 @@ def test_broken_optional_program_that_is_starting_at_the_beginning_causes_no_rev
     world = play(Script(dashboard=dashboard, begins_s=3.0, healed_s=1.0), SUCCEEDED)
     first = next(run for run in world.history.runs if run.program == "blog:dashboard")
     assert first.is_alive(world.history.deployments[0].began_s)
+
+
+@pytest.mark.parametrize(
+    ("released", "result"), [((WEB, DASHBOARD), SUCCEEDED), ((DASHBOARD,), REVERTED)]
+)
+def test_optional_program_that_crashes_from_host_to_host_reverts_only_its_own_repair(
+    released: tuple[Key, ...], result: DeploymentState
+) -> None:
+    world = wandering_dashboard(released)
+    assert not run_world(world).failures
+    assert world.history.deployments[-1].state == result
 
 
 @pytest.mark.parametrize("defect", ["cannot start", "never ready"])

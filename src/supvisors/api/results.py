@@ -815,7 +815,8 @@ class RereadBody(TypedDict):
 
     `restarts`, `stops` and `new` name the processes that it would restart, stop and add. `rechecks`
     get other health checks without a restart. `failing` are the processes of these groups that do
-    not work now. `notes` lists changes that need a manual step. `rules` has the host's rule
+    not work now, or have just left this host after a crash.
+    `notes` lists changes that need a manual step. `rules` has the host's rule
     options, `definitions` the old and the new digest of each changed group, and `digest` that of
     all files. `within` is the longest `within` of the checks in these groups' sections, or 0.
     `defects` names the replaced and added processes whose new definition would probably fail to

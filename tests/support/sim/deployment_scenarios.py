@@ -19,10 +19,11 @@ from supvisors.plugin.update.trial import Trial
 from tests.support.sim.faults import Fault
 from tests.support.sim.health import READINESS
 from tests.support.sim.scenarios import Scenario
-from tests.support.sim.workload import Program
+from tests.support.sim.workload import Key, Program
 from tests.support.sim.world import World
 
 WEB: Final = "blog", "web"
+DASHBOARD: Final = "blog", "dashboard"
 _RULE: Final = ProcessRule(
     start_sequence=1,
     required=True,
@@ -113,6 +114,23 @@ def split_pair(updated: str, defect: str, healed_s: float) -> World:
     world = cluster.world()
     world.deployer.missed = (other,)
     world.scheduler.schedule(begins_s, partial(world.deployer.release, defect, changes_rules=True))
+    return world
+
+
+def wandering_dashboard(released: tuple[Key, ...]) -> World:
+    """Return a deployment that begins after an optional program has crashed and changed hosts."""
+    crashing = Program(autorestart="unexpected", exits=True, success=0.0, runtime_s=(3.0, 3.0))
+    cluster = replace(
+        _CLUSTER,
+        rules={"blog:web": _RULE, "blog:dashboard": replace(_RULE, required=False, readiness=None)},
+        programs={"blog:dashboard": crashing},
+        colocated=(),
+        released=released,
+        lasts_s=15.0,
+    )
+
+    world = cluster.world()
+    world.scheduler.schedule(14.0, world.deployer.release)
     return world
 
 

@@ -37,6 +37,18 @@ def test_stopped_process_counts_as_recovered_only_if_it_recovered_before_the_sto
     assert health.has_recovered(1000) == has_recovered
 
 
+def test_the_crash_of_a_process_that_has_left_the_host_is_remembered_for_two_minutes() -> None:
+    health = ProcessHealth()
+    assert not health.has_crashed_lately(0)
+    health.record(ProcessStates.EXITED, 10, expected=False)
+    assert health.has_crashed_lately(129)
+    assert not health.has_crashed_lately(130)
+
+
+def test_a_crash_from_which_the_process_has_recovered_is_not_remembered() -> None:
+    assert not crashed(15).has_crashed_lately(30)
+
+
 def test_a_job_recovers_when_it_succeeds() -> None:
     health = crashed(15)
     health.record(ProcessStates.EXITED, 1)

@@ -411,27 +411,22 @@ def _were_failing(
     context: CommandContext, bodies: Mapping[str, RereadBody]
 ) -> dict[str, tuple[str, ...]]:
     """Return, by host, the programs whose failure would be no deterioration."""
-    failing = {name for each in bodies.values() for name in each["failing"]}
-
-    # A release that changes only what is broken is a repair, which must work.
-    is_repair = not any(
-        each["new"] or {*each["restarts"], *each["rechecks"]} - set(each["failing"])
-        for each in bodies.values()
-    )
-    if is_repair:
-        return dict.fromkeys(bodies, ())
-
     # A single program may move during the deployment, whereas a replica fails on its own host.
     moving = set()
-    for namespec in failing:
+    for namespec in {name for each in bodies.values() for name in each["failing"]}:
         group, _, name = namespec.partition(":")
         if context.rules.is_managed(group) and context.rules.process(group, name).single:
             moving.add(namespec)
+    failing = {host: moving.union(each["failing"]) for host, each in bodies.items()}
 
-    return {
-        host: tuple(sorted(moving.union(each["failing"]))[:NAMES_STORED_MAX])
+    # A release that changes only what is broken is a repair, which must work.
+    is_repair = not any(
+        each["new"] or {*each["restarts"], *each["rechecks"]} - failing[host]
         for host, each in bodies.items()
-    }
+    )
+    if is_repair:
+        return dict.fromkeys(bodies, ())
+    return {host: tuple(sorted(names)[:NAMES_STORED_MAX]) for host, names in failing.items()}
 
 
 def accept_outdated(context: CommandContext, name: str, group: str) -> Deferred[bool]:

@@ -6,6 +6,7 @@ between two polls or while the agent is down.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -30,6 +31,7 @@ class ProcessHealth:
         self.last_failure = ""
         self.healthy_since_s: float | None = None
         self._recovery_s: float | None = None
+        self._crashed_s = -math.inf
 
     def record(
         self,
@@ -56,6 +58,7 @@ class ProcessHealth:
             self.healthy_since_s = None
             self._recovery_s = self._recovery_s or 0.0
         elif state == ProcessStates.EXITED and not expected:
+            self._crashed_s = now_s
             self._record_crash(exit_facts or {})
         elif state == ProcessStates.EXITED and not will_restart:  # a job that has succeeded
             self.healthy_since_s = None
@@ -68,6 +71,10 @@ class ProcessHealth:
         if self._recovery_s is None:
             return True
         return self.healthy_since_s is not None and now_s >= self.healthy_since_s + self._recovery_s
+
+    def has_crashed_lately(self, now_s: float) -> bool:
+        """Return whether a copy that took over after the last crash may not have recovered yet."""
+        return not self.has_recovered(now_s) and now_s < self._crashed_s + RECOVERY_MAX_S
 
     def _record_crash(self, facts: Mapping[str, Any]) -> None:
         run_s = (facts.get("run_time_ms") or 0) / 1000

@@ -275,7 +275,14 @@ def reported_digest(group: ProcessGroupConfig | None) -> str:
 
 
 def _has_failed(hooks: ProcessHooks, runs: RunControl) -> bool:
-    found = condition(runs.tracker, hooks)
+    tracker = runs.tracker
+
+    # After a crash loop has moved a program, its new host has seen no failure yet.
+    has_moved = bool(tracker.instruction(hooks.namespec).assigned_to)
+    if has_moved and hooks.health.has_crashed_lately(tracker.now_s()):
+        return True
+
+    found = condition(tracker, hooks)
     return bool(found.failed) or found.is_recovering
 
 
