@@ -241,3 +241,21 @@ def test_a_firewall_that_drops_only_the_acknowledgements_suspends_nothing() -> N
     world.guards.blocked.add("beta")
     assert hosts_of_runs(world) == ["gamma"]
     assert not world.guards.suspensions
+
+
+@pytest.mark.parametrize("topology", [STAR, NATS])
+@pytest.mark.parametrize("director", ["alpha", "beta"])
+def test_a_broken_link_suspends_nothing_while_a_director_is_down(
+    topology: Topology, director: str
+) -> None:
+    down = Fault(FAULT_S, "lose power", ("gamma",), 60.0)
+    world = shop(topology, "delta", down, Fault(FAULT_S + 15, "cut", (director, "delta"), 30.0))
+    assert hosts_of_runs(world) == ["delta"]
+    assert not world.guards.suspensions
+
+
+def test_a_member_that_reaches_only_a_director_in_the_minority_is_suspended_and_replaced() -> None:
+    links = [(near, far) for near in ("gamma", "delta") for far in ("alpha", "beta")]
+    world = shop(STAR, "delta", *(Fault(FAULT_S, "cut", link, 25.0) for link in links))
+    assert hosts_of_runs(world) == ["delta", "beta"]
+    assert dict(world.guards.suspensions)["delta"] < world.history.runs[1].start_s

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator, Mapping
+from itertools import pairwise, starmap
 from typing import TYPE_CHECKING
 
 from supvisors.domain.permits import PermitConfig
 from supvisors.domain.runs import Origin, Run
 from supvisors.supervision.permits.holder import PermitHolder
 from supvisors.supervision.permits.issuer import PermitIssuer, StandingPermit
+from supvisors.supervision.permits.messages import Answer, Request
 from tests.support.sim.supervisord import Supervisord
 
 if TYPE_CHECKING:
@@ -148,20 +150,27 @@ class Guard:
             self._step()
 
     def _exchange(self) -> None:
-        name = self._host.address
-
         # A director ignores a second request with the same time, and simulated time stands still.
         while requests := self._holder.requests(
             now_s := max(self._host.monotonic_s, self._sent_s + 1e-9)
         ):
             self._sent_s = now_s
             for request in requests:
-                director = self._network.reach(name, request.director)
-                if director is None or director._config.secrets.get(name) != self._secret:
-                    continue
-                answer = director._issuer.answer(request, director._host.monotonic_s)
-                if answer is not None and self._network.reach(request.director, name):
-                    self._holder.receive(answer, now_s)
+                if answer := self._ask(request):
+                    self._holder.receive(answer, request.sent_s)
+
+    def _ask(self, request: Request) -> Answer | None:
+        route = [request.host, *filter(None, [request.relay]), request.director]
+        for sender, receiver in pairwise(route):
+            guard = self._network.reach(sender, receiver)
+            if guard is None or guard._config.secrets.get(request.host) != self._secret:
+                return None
+
+        assert guard is not None, "a route has two hosts or more"
+        answer = guard._issuer.answer(request, guard._host.monotonic_s)
+        if answer is None or not all(starmap(self._network.reach, pairwise(reversed(route)))):
+            return None
+        return answer._replace(is_relayed=bool(request.relay))
 
 
 def _is_frozen(host: Host) -> bool:

@@ -35,7 +35,7 @@ class PermitHolder:
         self._renewed_s = -math.inf
         self._acknowledged_s = -math.inf
         self._next_request_s = 0.0
-        #: By director: its last acknowledgement, and when it last answered at all or was added.
+        #: By director: its last acknowledgement, and when it last answered directly or was added.
         self._acknowledgements: dict[str, Answer] = {}
         self._answered_s: dict[str, float] = {}
         #: The directors that have left a standing permit, and since when the host has needed one.
@@ -77,7 +77,7 @@ class PermitHolder:
         self.ask_soon()
 
     def silent(self, now_s: float) -> list[str]:
-        """Return the directors whose guards have missed several requests."""
+        """Return the directors whose guards have missed several direct requests."""
         oldest_s = now_s - self._config.permit_s / 2
         return [name for name, answered_s in self._answered_s.items() if answered_s < oldest_s]
 
@@ -102,17 +102,39 @@ class PermitHolder:
         standing_s = max(0.0, self._shutdown_end_s - now_s) if is_wanted else 0.0
         config = self._config
         common = now_s, config.permit_s, standing_s
-        return [
+        direct = [
             Request(config.name, name, *common, has_seen_leaving=is_last or self._is_leaving(name))
             for name in config.directors
         ]
+        return direct + self._relayed(direct, now_s)
+
+    def _relayed(self, direct: list[Request], now_s: float) -> list[Request]:
+        """Return the requests to send around broken links, if too few directors answer.
+
+        The bus takes that route too, so no master would replace the programs that this host
+        suspends.
+        """
+        silent = self.silent(now_s)
+        relays = [name for name in self._config.directors if name not in silent]
+        if len(self.exempt.union(relays)) >= self._needed:
+            return []
+
+        # If only the answers get lost, the director would take a second copy for a replay.
+        sent_s = math.nextafter(now_s, math.inf)
+        unanswered = (each for each in direct if each.director in silent)
+        return [each._replace(sent_s=sent_s, relay=name) for each in unanswered for name in relays]
 
     def receive(self, answer: Answer, now_s: float) -> None:
         name = answer.director
-        if name not in self._answered_s or answer.sent_s > now_s:
+        if (
+            answer.host != self._config.name
+            or name not in self._answered_s
+            or answer.sent_s > now_s
+        ):
             return
-        self._answered_s[name] = max(self._answered_s[name], answer.sent_s)
-        self.exempt.discard(name)
+        if not answer.is_relayed:
+            self._answered_s[name] = max(self._answered_s[name], answer.sent_s)
+            self.exempt.discard(name)
 
         last = self._acknowledgements.get(name)
         if answer.is_acknowledged and (last is None or last.sent_s < answer.sent_s):

@@ -23,6 +23,7 @@ class Request(NamedTuple):
         permit_s: the host's `PermitConfig.permit_s`, which differs while an option is changed.
         standing_s: for how long the host needs a standing permit, which may be infinite, or 0.0.
         has_seen_leaving: the host has decided about that with the director's shutdown in mind.
+        relay: another director that passes it on, because the direct link fails, or ''.
     """
 
     host: str
@@ -31,6 +32,7 @@ class Request(NamedTuple):
     permit_s: float
     standing_s: float
     has_seen_leaving: bool
+    relay: str = ""
 
 
 class Answer(NamedTuple):
@@ -40,6 +42,7 @@ class Answer(NamedTuple):
         needed: the director's result of `PermitConfig.needed_by` for the host.
         is_leaving: its supervisord is shutting down.
         is_standing: it has stored the standing permit that the host has asked for.
+        is_relayed: another director has passed it on.
     """
 
     host: str
@@ -49,6 +52,7 @@ class Answer(NamedTuple):
     needed: int
     is_leaving: bool
     is_standing: bool
+    is_relayed: bool = False
 
 
 class Farewell(NamedTuple):
@@ -61,8 +65,8 @@ class Farewell(NamedTuple):
 Message = Request | Answer | Farewell
 _KINDS: Final = {kind.__name__: kind for kind in (Request, Answer, Farewell)}
 _FIELD_TYPES: Final = {
-    Request: [str, str, float, float, float, bool],
-    Answer: [str, str, float, bool, int, bool, bool],
+    Request: [str, str, float, float, float, bool, str],
+    Answer: [str, str, float, bool, int, bool, bool, bool],
     Farewell: [str, str],
 }
 

@@ -44,6 +44,8 @@ class Network:
     Requests leave from other sockets than the one that serves the other hosts. Their answers
     therefore arrive even if that port is flooded, or is taken by another program.
 
+    It also relays between another host and a director whose link is broken.
+
     Attributes:
         problem: why the guard cannot listen on its port, or ''.
     """
@@ -80,8 +82,10 @@ class Network:
                 self.problem = f"UDP port {self._endpoints.port}: {error.strerror or error}"
 
     def ask(self, request: Request) -> None:
-        datagram = encode(request, self._endpoints.secret)
-        for ip, port in self._endpoints.directors.get(request.director, ()):
+        self._send(encode(request, self._endpoints.secret), request.relay or request.director)
+
+    def _send(self, datagram: bytes, director: str) -> None:
+        for ip, port in self._endpoints.directors.get(director, ()):
             family = socket.AF_INET6 if ":" in ip else socket.AF_INET
             with suppress(OSError):
                 if family not in self._clients:
@@ -98,17 +102,26 @@ class Network:
                 self._server.sendto(datagram, self._sources[message.host])
 
     def receive(self, sock: socket.socket) -> Iterator[tuple[Message, Any]]:
-        """Yield the authentic messages that wait in one of `sockets`, each with its source."""
+        """Yield the authentic messages for this guard in one of `sockets`, with their sources."""
         is_server = sock is self._server
-        secret_of = self._secrets.get if is_server else lambda _host: self._endpoints.secret
+        own_secret = None if is_server else self._endpoints.secret
         for _ in range(_DATAGRAMS_AT_ONCE):
             try:
                 datagram, source = sock.recvfrom(DATAGRAM_BYTES_MAX)
             except OSError:
                 return
-            message = decode(datagram, secret_of)
-            if message is not None and isinstance(message, Request) == is_server:
+            message = decode(datagram, lambda host: self._secrets.get(host, own_secret))
+            if message is None or isinstance(message, Request) != is_server:
+                continue
+
+            # A message is relayed only once, so that a wrong address cannot make it circle.
+            if isinstance(message, Request) and message.relay:
+                relayed = encode(message._replace(relay=""), self._secrets[message.host])
+                self._send(relayed, message.director)
+            elif is_server or message.host not in self._secrets:
                 yield message, source
+            elif isinstance(message, Answer) and not message.is_relayed:
+                self.reply(message._replace(is_relayed=True))
 
 
 def _datagram_socket(family: int) -> socket.socket:

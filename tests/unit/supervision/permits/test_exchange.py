@@ -103,6 +103,37 @@ def test_a_blocked_director_counts_only_until_it_answers() -> None:
     assert host.expires_s() == 4.5
 
 
+def test_an_acknowledgement_of_another_host_renews_nothing() -> None:
+    host = holder()
+    host.receive(ack("beta", 1.0)._replace(host="delta"), 1.0)
+    assert not host.is_armed
+
+
+def test_a_silent_director_is_asked_through_another_only_if_too_few_answer() -> None:
+    member = holder(replace(ALPHA, needed=None, directors=("beta", "gamma", "delta")))
+    for name in "beta", "gamma":
+        member.receive(ack(name, 9.0, needed=2), 9.0)
+    assert not any(each.relay for each in member.requests(9.5))
+
+    member.receive(ack("beta", 11.0, needed=2), 11.0)
+    relayed = [each for each in member.requests(11.5) if each.relay]
+    assert [(each.director, each.relay) for each in relayed] == [
+        ("gamma", "beta"),
+        ("delta", "beta"),
+    ]
+
+
+def test_a_director_whose_direct_answers_get_lost_also_answers_the_relayed_request() -> None:
+    member = holder(replace(ALPHA, needed=None))
+    member.receive(ack("gamma", 9.0, needed=2), 9.0)
+    director = issuer({})
+    _lost, answer = (director.answer(r, 9.5) for r in member.requests(9.5) if r.director == "beta")
+    assert answer is not None
+
+    member.receive(answer._replace(is_relayed=True), 9.6)
+    assert (member.expires_s(), member.silent(9.6)) == (12.5, ["beta"])
+
+
 def test_only_the_shutdown_that_breaks_the_quorum_is_asked_for_a_standing_permit() -> None:
     host = holder()
     host.receive(ack("gamma", 1.0), 1.0)
