@@ -702,8 +702,8 @@ class Membership(Reachability):
         if now < peer.liveness.grace_s:
             return
 
-        if self.is_shared(peer):
-            peer.liveness.shared_s = now
+        if self.is_confirmed(peer):
+            peer.liveness.confirmed_s = now
 
         relay = self.find_relay(peer)
         if relay is not None:

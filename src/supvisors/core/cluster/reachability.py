@@ -1,8 +1,8 @@
 """Tracks which peers are reachable from this host, and which hosts those peers can reach.
 
-The report of a single peer, or of peers that are not directors, keeps a host alive only for a
-limited time (semantics, section 3). The sets are current in every iteration of the event loop,
-without visiting the peers whose heartbeats are on time.
+A report that no director gives, or that a single one gives against the other peers, keeps a host
+alive only for a limited time (docs/behaviour.md). The sets are current in every iteration of the
+event loop, without visiting the peers whose heartbeats are on time.
 
 Times are values of `Clock.now`, in seconds.
 """
@@ -24,7 +24,7 @@ from supvisors.domain.model import AddressState
 #: How long to trust a single peer that reaches a host, if another peer cannot reach it either. In
 #: that case two network links have failed, or the peer is wrong.
 ONE_AGAINST_TWO_S: Final = 600.0
-#: The same limit if there is no other peer to ask, so that one failed link explains the situation.
+#: The limit for a peer that is no director, if there is no other peer to ask.
 ONE_AGAINST_ONE_S: Final = 3600.0
 
 
@@ -184,24 +184,26 @@ class Reachability:
         """Return whether another connected peer still receives a host's heartbeats on time."""
         return bool(self._trusted_reporters(peer) - self._late_at.of(peer))
 
-    def is_shared(self, peer: Address) -> bool:
-        """Return whether at least two connected peers can reach a host, so that it counts as alive.
+    def is_confirmed(self, peer: Address) -> bool:
+        """Return whether a connected director can reach a host, so that it counts as alive.
 
-        At least one of them must be a director.
+        If there are other peers to ask, one of them must agree.
         """
         reporters = self._reporters(peer)
-        return len(reporters) > 1 and reporters.intersects(self.directors)
+        is_outvoted = len(reporters) == 1 and self._has_several_observers
+        return reporters.intersects(self.directors) and not is_outvoted
 
     def trusted_until_s(self, peer: Address) -> float:
-        """Return until when a host that only peers can reach is still considered alive.
-
-        There is no limit if at least two peers, including a director, can reach it.
-        """
-        if self.is_shared(peer):
+        """Return until when a host that only peers can reach is still considered alive."""
+        if self.is_confirmed(peer):
             return float("inf")
-        is_outvoted = self.usable.count_in(self.observers) > 1
-        since_s = max(peer.liveness.received_s, peer.liveness.shared_s, peer.liveness.unknown_s)
-        return since_s + (ONE_AGAINST_TWO_S if is_outvoted else ONE_AGAINST_ONE_S)
+        live = peer.liveness
+        since_s = max(live.received_s, live.confirmed_s, live.unknown_s)
+        return since_s + (ONE_AGAINST_TWO_S if self._has_several_observers else ONE_AGAINST_ONE_S)
+
+    @property
+    def _has_several_observers(self) -> bool:
+        return self.usable.count_in(self.observers) > 1
 
     def _trusted_reporters(self, peer: Address) -> AddressSet:
         reporters = self._reporters(peer)

@@ -100,7 +100,7 @@ class _Demand:
 
     def excludes(self, other: _Demand) -> bool:
         return (
-            # No chain orders them if they require each other, or if the entry has replicas.
+            # No chain puts them in sequence if they require each other, or the entry has replicas.
             self.name in other.required
             or other.name in self.required
             # The later one may need the earlier one in order to start, even without `requires`.

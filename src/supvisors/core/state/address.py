@@ -93,7 +93,7 @@ class Liveness:
 
     Attributes:
         received_s: when its last heartbeat arrived.
-        shared_s: when two or more peers last reached it while this host could not.
+        confirmed_s: when `Reachability.is_confirmed` last held while this host could not reach it.
         reaches_us_s: when it last reported that it receives this host's heartbeats.
         renewed_s: when its agent restarted, if the address was usable at that time.
         unknown_s: when this agent began to wait for it.
@@ -107,7 +107,7 @@ class Liveness:
     """
 
     received_s: float = NEVER
-    shared_s: float = NEVER
+    confirmed_s: float = NEVER
     reaches_us_s: float = NEVER
     renewed_s: float = NEVER
     unknown_s: float = 0.0
@@ -122,7 +122,7 @@ class Liveness:
     def postpone(self, pause_s: float) -> None:
         """Extend the host's timeouts by `pause_s`, the time for which this agent was paused."""
         self.received_s += pause_s
-        self.shared_s += pause_s
+        self.confirmed_s += pause_s
         self.reaches_us_s += pause_s
         self.unknown_s += pause_s
         self.checking_s += pause_s

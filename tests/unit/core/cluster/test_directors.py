@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
+from supvisors.core.cluster.reachability import ONE_AGAINST_ONE_S, ONE_AGAINST_TWO_S
 from supvisors.core.protocol.inputs import CallReceived, HistoryReceived
 from supvisors.core.protocol.messages import (
     Absence,
@@ -161,6 +161,22 @@ def test_reports_from_members_alone_do_not_keep_an_unreachable_host_alive(
         )
     cluster.peers["beta"].heartbeats = False
     cluster.seconds(int(ONE_AGAINST_TWO_S) + 10)
+    assert cluster.state("beta").name == state
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("director", "state"), [("beta", "SILENT"), ("gamma", "RUNNING")])
+def test_on_three_hosts_only_a_director_keeps_an_unreachable_host_alive_for_good(
+    director: str, state: str
+) -> None:
+    cluster = ManagedCluster(ranks(web=1), directors=(LOCAL, director))
+    cluster.execute_all()
+    gamma = cluster.peers["gamma"]
+    gamma.heartbeat = replace(gamma.heartbeat, reachable=(LOCAL, "beta"))
+    cluster.peers["beta"].heartbeats = False
+    cluster.seconds(int(ONE_AGAINST_ONE_S) - 10)
+    assert cluster.state("beta").name == "RUNNING"
+    cluster.seconds(20)
     assert cluster.state("beta").name == state
 
 

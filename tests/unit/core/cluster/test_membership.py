@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import PeerLimits
-from supvisors.core.cluster.reachability import ONE_AGAINST_ONE_S, ONE_AGAINST_TWO_S
+from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.protocol.inputs import LinkCut, LocalTick, SetFence
 from supvisors.core.protocol.messages import Absence, Fence, HostLost
 from supvisors.core.protocol.outputs import (
@@ -108,18 +108,13 @@ def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("others", "believed_s"), [((), ONE_AGAINST_ONE_S), (("delta",), ONE_AGAINST_TWO_S)]
-)
-def test_single_peer_can_keep_an_unreachable_host_alive_only_for_a_limited_time(
-    others: tuple[str, ...], believed_s: float
-) -> None:
-    cluster = stage("beta", "gamma", *others)
+def test_outvoted_peer_can_keep_an_unreachable_host_alive_only_for_a_limited_time() -> None:
+    cluster = stage("beta", "gamma", "delta")
     silent(cluster, "beta")
     cluster.peers["gamma"].heartbeat = replace(
-        cluster.peers["gamma"].heartbeat, reachable=(LOCAL, "beta", *others)
+        cluster.peers["gamma"].heartbeat, reachable=(LOCAL, "beta", "delta")
     )
-    assert "SILENT" not in published(cluster.seconds(int(believed_s) - 2), "beta")
+    assert "SILENT" not in published(cluster.seconds(int(ONE_AGAINST_TWO_S) - 2), "beta")
     assert any(" will be declared lost in" in warning for warning in cluster.core.view().warnings)
     assert published(cluster.seconds(4), "beta")[-1] == "SILENT"
     assert [
