@@ -72,6 +72,24 @@ def test_next_program_is_replaced_only_when_the_previous_is_ready(
     assert history.violations() == ({f"order/{kind}"} if is_early else set())
 
 
+@pytest.mark.parametrize(
+    ("action", "late_s", "has_cause"),
+    [(Action.DRAIN, 119, True), (Action.DRAIN, NEVER, False), (Action.RESTART, 119, False)],
+)
+def test_only_a_late_run_that_a_drain_has_moved_may_be_stopped_for_another_host(
+    action: Action, late_s: float, has_cause: bool
+) -> None:
+    history = Builder({DB: rule(readiness=CHECK), WEB: rule()})
+    history.run(WEB, "gamma", 1)
+    history.run(DB, "alpha", 1, 52, STOPPED).passed_s = 3
+    history.command(action, 50, "alpha" if action is Action.DRAIN else DB)
+    arrival = history.run(DB, "beta", 53, 120, STOPPED)
+    arrival.passed_s = NEVER
+    arrival.late_s = late_s
+    history.run(DB, "gamma", 121).passed_s = 125
+    assert ("cause/stop" not in history.violations()) == has_cause
+
+
 @pytest.mark.parametrize(("sixth_s", "expected"), [(611, set()), (603, {"health/restart-limit"})])
 def test_host_restarts_at_most_five_times_in_ten_minutes(sixth_s: int, expected: set[str]) -> None:
     history = Builder({DB: rule(liveness=CHECK)})

@@ -552,7 +552,7 @@ class Causes:
         is_chosen = is_chosen or self._follows_kept_copies(slot, run)
         if is_chosen or any(self._gives_way(slot, run, o) for o in rivals(cluster, slot, run)):
             yield Cause(Kind.CONFLICT, at_s)
-        if leaves_hung(cluster, slot, run):
+        if leaves_hung(cluster, slot, run) or self._arrives_late(slot, run):
             yield Cause(Kind.REPLACEMENT, at_s)
         for fault in cluster.timeline.faults(FaultKind.ORPHANED, run.host):
             if run.start_s <= fault.start_s <= at_s <= self._calm_after(fault.start_s):
@@ -566,6 +566,19 @@ class Causes:
             yield Cause(Kind.START_TIMEOUT, at_s)
         if any(self._may_fail_start(other, run) for other in cluster.members(slot.application)):
             yield Cause(Kind.STARTING_FAILURE, at_s)
+
+    def _arrives_late(self, slot: Slot, run: Run) -> bool:
+        """Return whether a run has missed its readiness deadline after a drain or a `move`."""
+        if slot.overdue_s(run) > run.stopping_s or self._is_known_to_run(slot, run, run.stopping_s):
+            return False
+
+        worked = [e for e in slot.runs if e.end_s <= run.start_s and slot.ready_s(e) < NEVER]
+        return any(
+            cause.kind is Kind.DRAIN or (isinstance(cause.source, Command) and cause.source.is_move)
+            for origin in worked[-1:]
+            if origin.host != run.host
+            for cause in self.of_stop.get(origin, ())
+        )
 
     def _gives_way(self, slot: Slot, run: Run, other: Run) -> bool:
         """Return whether, without a strategy, a replaced copy or its replacement may stop."""
