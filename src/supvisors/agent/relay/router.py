@@ -292,8 +292,8 @@ class RelayRouter(Router):
         return (
             Notice(
                 "no_director",
-                f"{cause}, so the status is current only for {self._address}, whose programs keep "
-                "running. Programs on other hosts have their last known state, or UNKNOWN",
+                f"{cause}, so the status is current only for {self._address}. Programs on other "
+                "hosts have their last known state, or UNKNOWN",
                 fix,
             ),
         )

@@ -105,7 +105,7 @@ def _hint_template(cluster: Cluster, outcome: SlotOutcome) -> str:
     if is_excluded(cluster, outcome):
         return PLACES
     if status.reason in _SILENT and broken_link_of(cluster, outcome):
-        return "repair that link"
+        return "repair that link. A pending start or stop then continues"
     if duplicate_hosts(outcome):
         return _KEEP
     if text := templates(status)[1]:
