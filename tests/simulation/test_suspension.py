@@ -259,3 +259,18 @@ def test_a_member_that_reaches_only_a_director_in_the_minority_is_suspended_and_
     world = shop(STAR, "delta", *(Fault(FAULT_S, "cut", link, 25.0) for link in links))
     assert hosts_of_runs(world) == ["delta", "beta"]
     assert dict(world.guards.suspensions)["delta"] < world.history.runs[1].start_s
+
+
+def test_with_nats_a_member_stays_protected_although_its_link_to_a_director_is_broken() -> None:
+    """The bus does not use that link, so the silent guard looks like one behind a firewall."""
+    world = shop(NATS, "delta", Fault(FAULT_S, "cut", ("beta", "delta"), 30.0))
+    protected: list[object] = []
+
+    def look() -> None:
+        guard = world.hosts["delta"].guard
+        assert guard is not None
+        protected.extend(guard.protected_runs())
+
+    world.scheduler.schedule(FAULT_S + 25, look)
+    assert hosts_of_runs(world) == ["delta"]
+    assert protected

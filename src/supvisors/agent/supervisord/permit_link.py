@@ -42,6 +42,7 @@ class GuardStatus(msgspec.Struct, tag="status", frozen=True):
 
     is_protected: bool = False
     silent: tuple[str, ...] = ()
+    relayed: tuple[str, ...] = ()
     exempt: tuple[str, ...] = ()
     problem: str = ""
 
@@ -105,12 +106,12 @@ class PermitLink:
     def poll(self) -> None:
         """Ask for the guard's status. Call this at each tick."""
         self._send({})
-        self._look_up(self.status.silent)
+        self._look_up((*self.status.silent, *self.status.relayed))
         if self.status.is_protected or self._wanted is None or not self._wanted.has_master:
             self._protected_s = self._loop.time()
 
     def warnings(self) -> Iterator[Notice]:
-        """Yield a warning if this host's programs could run twice after a partition."""
+        """Yield a warning if this host's programs could run twice, or if it needs a relay."""
         if self._wanted is None or self._wanted.config.needed == 0:
             return
         name = self._wanted.config.name
@@ -128,6 +129,14 @@ class PermitLink:
                 f"{name} gets no acknowledgements from {silent}, so {_RISK}",
                 f"allow UDP between the hosts on the port of the liveness probe "
                 f"({self._endpoint()[2]} here), and upgrade and restart every supervisord",
+            )
+        elif self.status.relayed:
+            yield Notice(
+                "permits_relayed",
+                f"{name} gets the acknowledgements of {', '.join(self.status.relayed)} only "
+                "through another director",
+                f"repair the link between these hosts, and allow UDP on the port of the liveness "
+                f"probe ({self._endpoint()[2]} here)",
             )
 
     def close(self) -> None:

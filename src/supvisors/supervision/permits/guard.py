@@ -281,6 +281,7 @@ class _Guard:
                     "type": "status",
                     "is_protected": self._holder.is_armed or not self._holder.needs_permit,
                     "silent": self._holder.silent(now_s()),
+                    "relayed": self._holder.relayed(now_s()),
                     "exempt": sorted(self._holder.exempt),
                     "problem": self._network.problem,
                 }

@@ -35,9 +35,12 @@ class PermitHolder:
         self._renewed_s = -math.inf
         self._acknowledged_s = -math.inf
         self._next_request_s = 0.0
-        #: By director: its last acknowledgement, and when it last answered directly or was added.
+        self._next_relay_s = 0.0
+        #: By director: its last acknowledgement, when it last answered at all or was added, and
+        #: the same without the relayed answers.
         self._acknowledgements: dict[str, Answer] = {}
         self._answered_s: dict[str, float] = {}
+        self._direct_s: dict[str, float] = {}
         #: The directors that have left a standing permit, and since when the host has needed one.
         self._standing: set[str] = set()
         self._standing_since_s: float | None = None
@@ -60,6 +63,7 @@ class PermitHolder:
         self._config = config
         names = set(config.directors)
         self._answered_s = {name: self._answered_s.get(name, now_s) for name in config.directors}
+        self._direct_s = {name: self._direct_s.get(name, now_s) for name in config.directors}
         self._acknowledgements = {n: a for n, a in self._acknowledgements.items() if n in names}
         self._standing &= names
         self.exempt = (self.exempt & names) | set(config.blocked).intersection(self.silent(now_s))
@@ -77,9 +81,14 @@ class PermitHolder:
         self.ask_soon()
 
     def silent(self, now_s: float) -> list[str]:
-        """Return the directors whose guards have missed several direct requests."""
-        oldest_s = now_s - self._config.permit_s / 2
-        return [name for name, answered_s in self._answered_s.items() if answered_s < oldest_s]
+        """Return the directors whose guards have missed several requests."""
+        return _before(self._answered_s, now_s - self._config.permit_s / 2)
+
+    def relayed(self, now_s: float) -> list[str]:
+        """Return the directors that answer only through another one."""
+        oldest_s = now_s - 2 * self._config.permit_s
+        indirect = _before(self._direct_s, oldest_s)
+        return [name for name in indirect if self._answered_s[name] >= oldest_s]
 
     # --- the exchange ----------------------------------------------------------------------
 
@@ -106,18 +115,21 @@ class PermitHolder:
             Request(config.name, name, *common, has_seen_leaving=is_last or self._is_leaving(name))
             for name in config.directors
         ]
-        return direct + self._relayed(direct, now_s)
+        return direct + self._detours(direct, now_s)
 
-    def _relayed(self, direct: list[Request], now_s: float) -> list[Request]:
-        """Return the requests to send around broken links, if too few directors answer.
+    def _detours(self, direct: list[Request], now_s: float) -> list[Request]:
+        """Return the requests to send around broken links.
 
         The bus takes that route too, so no master would replace the programs that this host
         suspends.
         """
-        silent = self.silent(now_s)
+        silent = _before(self._direct_s, now_s - self._config.permit_s / 2)
         relays = [name for name in self._config.directors if name not in silent]
-        if len(self.exempt.union(relays)) >= self._needed:
+
+        # With enough direct answers, a rare one suffices to show that a director is not blocked.
+        if len(self.exempt.union(relays)) >= self._needed and now_s < self._next_relay_s:
             return []
+        self._next_relay_s = now_s + self._config.permit_s
 
         # If only the answers get lost, the director would take a second copy for a replay.
         sent_s = math.nextafter(now_s, math.inf)
@@ -132,9 +144,10 @@ class PermitHolder:
             or answer.sent_s > now_s
         ):
             return
+        self._answered_s[name] = max(self._answered_s[name], answer.sent_s)
+        self.exempt.discard(name)
         if not answer.is_relayed:
-            self._answered_s[name] = max(self._answered_s[name], answer.sent_s)
-            self.exempt.discard(name)
+            self._direct_s[name] = max(self._direct_s[name], answer.sent_s)
 
         last = self._acknowledgements.get(name)
         if answer.is_acknowledged and (last is None or last.sent_s < answer.sent_s):
@@ -210,3 +223,7 @@ class PermitHolder:
         elif self._standing_since_s is None:
             self._standing_since_s = now_s
             self.ask_soon()
+
+
+def _before(times_s: Mapping[str, float], oldest_s: float) -> list[str]:
+    return [name for name, at_s in times_s.items() if at_s < oldest_s]

@@ -109,11 +109,12 @@ def test_an_acknowledgement_of_another_host_renews_nothing() -> None:
     assert not host.is_armed
 
 
-def test_a_silent_director_is_asked_through_another_only_if_too_few_answer() -> None:
+def test_a_silent_director_is_asked_through_another_rarely_unless_too_few_answer() -> None:
     member = holder(replace(ALPHA, needed=None, directors=("beta", "gamma", "delta")))
     for name in "beta", "gamma":
         member.receive(ack(name, 9.0, needed=2), 9.0)
-    assert not any(each.relay for each in member.requests(9.5))
+    assert {each.director for each in member.requests(9.5) if each.relay} == {"delta"}
+    assert not any(each.relay for each in member.requests(10.0))
 
     member.receive(ack("beta", 11.0, needed=2), 11.0)
     relayed = [each for each in member.requests(11.5) if each.relay]
@@ -131,7 +132,15 @@ def test_a_director_whose_direct_answers_get_lost_also_answers_the_relayed_reque
     assert answer is not None
 
     member.receive(answer._replace(is_relayed=True), 9.6)
-    assert (member.expires_s(), member.silent(9.6)) == (12.5, ["beta"])
+    assert (member.expires_s(), member.relayed(9.6)) == (12.5, ["beta"])
+
+
+def test_a_director_that_answers_through_another_is_not_taken_for_blocked() -> None:
+    host = holder()
+    host.receive(ack("beta", 20.0)._replace(is_relayed=True), 20.0)
+    host.configure(replace(ALPHA, blocked=("beta",)), 20.5)
+    assert (host.exempt, host.expires_s()) == (set(), 23.5)
+    assert not host.relayed(30.0)  # it has gone down since
 
 
 def test_only_the_shutdown_that_breaks_the_quorum_is_asked_for_a_standing_permit() -> None:
