@@ -124,6 +124,20 @@ def test_stop_of_an_optional_program_publishes_no_false_status() -> None:
     assert not run_world(scenario.world()).failures
 
 
+def test_a_drained_program_is_no_failure_while_it_waits_for_the_one_that_it_requires() -> None:
+    rule = ProcessRule(start_sequence=1, required=True, addresses=("alpha", "beta"))
+    world = Scenario(
+        rules={
+            "shop:db": rule,
+            "shop:web": replace(rule, requires=("shop:db",)),
+            "shop:log": replace(rule, addresses=("gamma",)),
+        },
+        programs={"shop:db": Program(stop_time_s=(4.0, 4.0))},
+        commands=((30.0, "alpha", Action.DRAIN, "alpha"),),
+    ).world()
+    assert run_world(world).failures == {}
+
+
 def test_new_agent_shows_a_program_as_fatal_while_an_earlier_one_restarts() -> None:
     scenario = replace(
         SHOP,

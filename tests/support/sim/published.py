@@ -353,10 +353,17 @@ class PublishedCheck:
         name = status.application_name
         failed = {each for each, process in processes.items() if process.may_have_failed}
         is_starting = any(each.was(S.STARTING) for each in processes.values())
+        is_changing = any(
+            copy.state in (S.STARTING, S.STOPPING) or copy.health is HealthState.WAITING
+            for each in processes.values()
+            for copy in each.all
+        )
         excused = {
             each
             for each in processes
-            if self._completed(name, each) or self._is_updated(name, each, is_starting=is_starting)
+            if self._completed(name, each)
+            or self._is_updated(name, each, is_starting=is_starting)
+            or (is_changing and self._is_moved(f"{name}:{each}"))
         }
         if formula := self._workload.rules.application(name).operational_status:
             true = excused | {n for n, p in processes.items() if p.was(S.RUNNING)}
@@ -418,6 +425,18 @@ class PublishedCheck:
             (each.program, each.host) == (program, last.host)
             and self._calm_s() <= each.end_s < NEVER
             for each in self._history.installations
+        )
+
+    def _is_moved(self, program: str) -> bool:
+        """Return whether a drain or a `move` has stopped the last run of a program."""
+        last = next((run for run in reversed(self._history.runs) if run.program == program), None)
+        if last is None or last.ending is not Ending.STOPPED_BY_AGENT:
+            return False
+        return any(
+            (each.action is Action.DRAIN and last.host in each.targets)
+            or (each.is_move and program in each.targets)
+            for each in self._history.commands
+            if each.issued_s <= last.stopping_s
         )
 
     def _completed(self, application: str, process: str) -> bool:
