@@ -274,3 +274,10 @@ def test_with_nats_a_member_stays_protected_although_its_link_to_a_director_is_b
     world.scheduler.schedule(FAULT_S + 25, look)
     assert hosts_of_runs(world) == ["delta"]
     assert protected
+
+
+def test_the_orderly_shutdown_of_the_only_relay_leaves_a_standing_permit() -> None:
+    cut = Fault(FAULT_S, "cut", ("alpha", "gamma"), 45.0)
+    world = shop(MESH, "gamma", cut, Fault(FAULT_S + 15, "shut down", ("beta",), 30.0))
+    assert hosts_of_runs(world) == ["gamma"]
+    assert not world.guards.suspensions

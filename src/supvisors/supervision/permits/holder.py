@@ -210,7 +210,8 @@ class PermitHolder:
 
     def _follow_shutdowns(self, recent: list[Answer], now_s: float) -> None:
         """Ask for a standing permit if an orderly shutdown would leave too few directors."""
-        staying = {each.director for each in recent if not each.is_leaving}
+        # The director that shuts down may be the relay of another.
+        staying = {each.director for each in recent if not (each.is_leaving or each.is_relayed)}
         is_enough = len(staying | self.exempt) >= self._needed
         is_offered = any(each.is_leaving for each in recent)
 
