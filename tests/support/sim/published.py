@@ -34,6 +34,7 @@ from tests.support.checker.history import (
     Fault,
     FaultKind,
     History,
+    Run,
     application_of,
 )
 from tests.support.checker.slots import HistoryView
@@ -418,7 +419,7 @@ class PublishedCheck:
             is_starting: its application has just started a program, for which this one may wait.
         """
         program = f"{application}:{process}"
-        last = next((run for run in reversed(self._history.runs) if run.program == program), None)
+        last = self._last_run(program)
         if last is None or last.ending is not Ending.UPDATED:
             return False
         return is_starting or any(
@@ -427,9 +428,12 @@ class PublishedCheck:
             for each in self._history.installations
         )
 
+    def _last_run(self, program: str) -> Run | None:
+        return next((run for run in reversed(self._history.runs) if run.program == program), None)
+
     def _is_moved(self, program: str) -> bool:
         """Return whether a drain or a `move` has stopped the last run of a program."""
-        last = next((run for run in reversed(self._history.runs) if run.program == program), None)
+        last = self._last_run(program)
         if last is None or last.ending is not Ending.STOPPED_BY_AGENT:
             return False
         return any(
