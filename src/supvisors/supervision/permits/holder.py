@@ -36,8 +36,8 @@ class PermitHolder:
         self._acknowledged_s = -math.inf
         self._next_request_s = 0.0
         self._next_relay_s = 0.0
-        #: By director: its last acknowledgement, when it last answered at all or was added, and
-        #: the same without the relayed answers.
+        #: By director: its last acknowledgement, when it last responded at all or was added, and
+        #: the same without the relayed responses.
         self._acknowledgements: dict[str, Answer] = {}
         self._answered_s: dict[str, float] = {}
         self._direct_s: dict[str, float] = {}
@@ -85,7 +85,7 @@ class PermitHolder:
         return _before(self._answered_s, now_s - self._config.permit_s / 2)
 
     def relayed(self, now_s: float) -> list[str]:
-        """Return the directors that answer only through another one."""
+        """Return the directors that respond only through another one."""
         oldest_s = now_s - 2 * self._config.permit_s
         indirect = _before(self._direct_s, oldest_s)
         return [name for name in indirect if self._answered_s[name] >= oldest_s]
@@ -126,12 +126,12 @@ class PermitHolder:
         silent = _before(self._direct_s, now_s - self._config.permit_s / 2)
         relays = [name for name in self._config.directors if name not in silent]
 
-        # With enough direct answers, a rare one suffices to show that a director is not blocked.
+        # With enough direct responses, a rare one suffices to show that a director is not blocked.
         if len(self.exempt.union(relays)) >= self._needed and now_s < self._next_relay_s:
             return []
         self._next_relay_s = now_s + self._config.permit_s
 
-        # If only the answers get lost, the director would take a second copy for a replay.
+        # If only the responses get lost, the director would take a second copy for a replay.
         sent_s = math.nextafter(now_s, math.inf)
         unanswered = (each for each in direct if each.director in silent)
         return [each._replace(sent_s=sent_s, relay=name) for each in unanswered for name in relays]

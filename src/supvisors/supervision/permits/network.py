@@ -114,12 +114,16 @@ class Network:
             if message is None or isinstance(message, Request) != is_server:
                 continue
 
-            # A message is relayed only once, so that a wrong address cannot make it circle.
+            # A host asks another director through this one. The copy is never relayed again.
             if isinstance(message, Request) and message.relay:
                 relayed = encode(message._replace(relay=""), self._secrets[message.host])
                 self._send(relayed, message.director)
+
+            # A request for this director, or a response or farewell for this host.
             elif is_server or message.host not in self._secrets:
                 yield message, source
+
+            # That other director responds. A marked response has come here by a wrong address.
             elif isinstance(message, Answer) and not message.is_relayed:
                 self.reply(message._replace(is_relayed=True))
 
