@@ -166,7 +166,7 @@ class GuardedProgram:
         return len(self._pipes) > count
 
     def _has_pipe(self, pid: int) -> bool:
-        return pid in self._pipes or -_group_of(pid) in self._pipes
+        return pid in self._pipes or -group_of(pid) in self._pipes
 
     def _target_of(self, pid: int) -> int:
         """Return a descendant's group if that belongs to the program, and otherwise its PID."""
@@ -209,7 +209,8 @@ def send_signal(pid: int, signal_number: int) -> bool:
     return True
 
 
-def _group_of(pid: int) -> int:
+def group_of(pid: int) -> int:
+    """Return the ID of a process's group, or 0 if the process does not exist."""
     try:
         return os.getpgid(pid)
     except OSError:

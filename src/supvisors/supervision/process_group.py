@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import signal
 from collections.abc import Collection, Iterable, Iterator
 
-from supvisors.supervision.fence_guard import send_signal
+from supvisors.supervision.fence_guard import group_of, send_signal
 from supvisors.supervision.pid_table import start_time
 from supvisors.supervision.process_tree import (
     ProcessStat,
@@ -32,8 +31,6 @@ class ProcessGroup:
         self._member = 0
         self._is_empty = False
         self.descendants = descendants
-        #: The start time of each descendant outside the group, by PID.
-        self._outsiders = dict(descendants)
         #: The start time of each process that does not count, by PID. Nor do its children.
         self._spared: dict[int, int] = {}
         #: Those that have got the stop signal, and those of them that still need SIGTERM.
@@ -54,7 +51,6 @@ class ProcessGroup:
         family = tree.family(*own, *self._live_outsiders(), *tree.attached_to(pipes), *daemons)
         found = [each for each in family if each.pid != self._id]
         self.descendants = tuple((each.pid, each.started) for each in found)
-        self._outsiders = {each.pid: each.started for each in family if each.group_id != self._id}
         return found
 
     def spare(self, processes: Iterable[ProcessStat]) -> None:
@@ -119,18 +115,16 @@ class ProcessGroup:
         return not self._is_empty
 
     def _live_outsiders(self) -> list[int]:
-        known = self._outsiders.items()
-        live = (pid for pid, started in known if start_time(pid) == started and send_signal(pid, 0))
-        return [pid for pid in live if not self._is_spared(pid)]
+        """Return the descendants that are outside the group now. A daemon may just have left."""
+        outside = (each for each in self.descendants if group_of(each[0]) != self._id)
+        live = (pid for pid, started in outside if start_time(pid) == started)
+        return [pid for pid in live if send_signal(pid, 0) and not self._is_spared(pid)]
 
     def _members(self) -> Iterator[int]:
         return filter(self._is_member, all_pids() if self._has_group() else ())
 
     def _is_member(self, pid: int) -> bool:
-        try:
-            is_alive = os.getpgid(pid) == self._id and start_time(pid) is not None
-        except OSError:
-            return False
+        is_alive = group_of(pid) == self._id and start_time(pid) is not None
         return is_alive and not self._is_spared(pid)
 
     def _is_spared(self, pid: int) -> bool:

@@ -18,6 +18,9 @@ ONE_SHOT: Final = "startsecs = 0\nautorestart = false"
 PROGRAMS: Final = {
     "attached": ("sh -c 'sh worker attached &'", ONE_SHOT),
     "detached": ("sh -c 'setsid sh worker detached <&- >&- 2>&- &'", ONE_SHOT),
+    # These detach only after the launcher's exit has been seen, as any may on a busy host.
+    "leaving": ("sh -c '(sleep 0.2; exec setsid sh worker leaving) <&- >&- 2>&- &'", ONE_SHOT),
+    "forking": ("sh -c '(sleep 0.2; setsid -f sh worker forking) <&- >&- 2>&- &'", ONE_SHOT),
     "hidden": ("sh hide", ONE_SHOT),
     "init": (
         "sh -c 'setsid sh worker service <&- >&- 2>&- & sh worker helper & sleep 1'",
@@ -64,7 +67,7 @@ def is_reported(site: Site, pid: int, namespec: str) -> bool:
     return any(f"process {pid} " in each and namespec in each for each in warnings)
 
 
-@pytest.mark.parametrize("name", ["attached", "detached"])
+@pytest.mark.parametrize("name", ["attached", "detached", "leaving", "forking"])
 def test_launcher_has_one_worker_after_each_restart_and_none_after_a_stop(
     site: Site, name: str
 ) -> None:

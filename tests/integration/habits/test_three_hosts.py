@@ -55,6 +55,22 @@ def test_workers_move_with_a_drain_and_are_suspended_with_their_host(hosts: Live
     assert not alive(worker)
 
 
+def test_daemon_that_detaches_late_is_suspended_beside_another_worker(tmp_path: Path) -> None:
+    daemon = "(sleep 3; setsid -f sh ../daemon) >/dev/null 2>&1 &"
+    (tmp_path / "daemon").write_text("echo $$ >> ../workers; exec sleep 1000")
+    with managed(tmp_path, "<root/>", QUICK, SHOP.replace("nohup", f"{daemon} nohup")) as hosts:
+        hosts.start()
+        wait_for(lambda: len(workers(hosts)) == 2, hosts.logs)
+        hosts.kill_host("beta", "gamma")
+
+        def states() -> list[str | None]:
+            return [stat and stat.state for stat in map(read_stat, workers(hosts))]
+
+        wait_for(lambda: states() == ["T", "T"], lambda: f"{states()}\n{hosts.logs()}")
+        hosts.by_name["alpha"].stop()
+        assert not any(map(alive, workers(hosts)))
+
+
 def test_each_line_of_the_status_is_stopped_and_started_on_all_hosts(hosts: LiveCluster) -> None:
     """Ansible's module does this for `name: all`, and fails at the first other answer."""
 

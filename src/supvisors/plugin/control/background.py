@@ -14,14 +14,14 @@ from typing import Final
 
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instruction
-from supvisors.supervision.fence_guard import now_s
+from supvisors.supervision.fence_guard import group_of, now_s
 from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
 from supvisors.supervision.process_group import ProcessGroup
 from supvisors.supervision.process_tree import ProcessStat, ProcessTree, read_proc
 
 #: A launcher's workers inherit this variable, which identifies them after they have detached.
 LAUNCH_VARIABLE: Final = "SUPVISORS_LAUNCH"
-#: A scan of /proc misses a daemon that forks and exits during it, so one is not enough.
+#: A scan of /proc misses a daemon that forks and exits during it, so this many must confirm it.
 SEARCHES: Final = 2
 #: The kernel rounds the start time of a process down to a clock tick.
 _TICK_NS: Final = boot_ns(1)
@@ -70,6 +70,8 @@ class Background:
         self._seen_ns = launched_ns
         self._processes = ProcessGroup(main.pid, main.descendants)
         self._searches_left = SEARCHES
+        #: The group of each process whose parent was not found with it, by PID and start time.
+        self._roots: dict[tuple[int, int], int] = {}
         self._suspects: dict[int, ProcessStat] = {}
 
     @property
@@ -84,17 +86,21 @@ class Background:
 
     def search(self, pipes: Iterable[int] = ()) -> list[ProcessStat]:
         """Find the processes again, and return them."""
-        if not (pipes or self.is_launched or self._processes.exists()):
-            return []
+        found: list[ProcessStat] = []
+        if pipes or self.is_launched or self._processes.exists():
+            try:
+                tree = self._scan()
+                found = self._processes.add_descendants(tree, tuple(pipes), self._daemons(tree))
+            except OSError:  # without /proc, the group itself can still be signalled
+                return []
 
-        with suppress(OSError):  # without /proc, the group itself can still be signalled
-            tree = self._scan()
-            found = self._processes.add_descendants(tree, tuple(pipes), self._daemons(tree))
-            self.groups = {each.group_id for each in found} - {os.getpgrp()}
-            for each in found:
-                self._suspects.pop(each.pid, None)
-            return found
-        return []
+        self.groups = {each.group_id for each in found} - {os.getpgrp()}
+        for each in found:
+            self._suspects.pop(each.pid, None)
+
+        before, self._roots = self._roots, _roots_of(found)
+        self._searches_left = SEARCHES if self._roots != before else max(0, self._searches_left - 1)
+        return found
 
     def has_moved(self, assigned_to: str) -> bool:
         """Return whether the program has been given to another host since the last call.
@@ -105,15 +111,13 @@ class Background:
         return assigned_to not in ("", before)
 
     def follow(self) -> bool:
-        """Return whether a process may be left. A daemon may have replaced the last one."""
-        if not self.are_running() and self._searches_left:
-            self._searches_left -= 1
-            self.groups = set()
+        """Search again if a process may have become a daemon; return whether any may be left."""
+        if self._searches_left or not self._are_roots_unchanged():
             self.search()
-        if self.are_running():
-            self._searches_left = SEARCHES
+        are_running = self.are_running()
+        if are_running and not self._searches_left:
             self._seen_ns = int(now_s() * 1e9)
-        return bool(self._searches_left or self.suspects)
+        return bool(are_running or self._searches_left or self.suspects)
 
     def spare(self, script: Iterable[ProcessStat]) -> None:
         self._processes.spare(script)
@@ -127,6 +131,11 @@ class Background:
 
     def are_running(self) -> bool:
         return self._processes.has_members()
+
+    def _are_roots_unchanged(self) -> bool:
+        """A process becomes a daemon by leaving its group, or by forking and exiting."""
+        roots = self._roots.items()
+        return all(start_time(pid) == at and group_of(pid) == group for (pid, at), group in roots)
 
     def _daemons(self, tree: ProcessTree) -> list[int]:
         """Return the launcher's daemons, and remember the processes that may be others."""
@@ -145,6 +154,12 @@ class Background:
             elif began_ns >= self._seen_ns and _may_be_ours(orphan, environment):
                 self._suspects[orphan.pid] = orphan
         return daemons
+
+
+def _roots_of(processes: list[ProcessStat]) -> dict[tuple[int, int], int]:
+    pids = {each.pid for each in processes}
+    roots = (each for each in processes if each.parent not in pids and is_alive(each))
+    return {(each.pid, each.started): each.group_id for each in roots}
 
 
 def _may_be_ours(orphan: ProcessStat, environment: bytes) -> bool:

@@ -234,7 +234,9 @@ class Families:
 
     def has_workers(self, namespec: str) -> bool:
         """Return whether a program that has exited has left workers running."""
-        workers = (each for each in self._of(namespec) if not each.is_script)
+        workers = [each for each in self._of(namespec) if not each.is_script]
+        for each in workers:
+            each.search()  # one may have forked a daemon and exited since the last poll
         return any(each.are_running() or each.suspects for each in workers)
 
     def stop_workers(self, hooks: ProcessHooks) -> bool:
