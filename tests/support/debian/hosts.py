@@ -24,6 +24,13 @@ BOOT = Path(__file__).with_name("boot.sh")
 PACKAGE_DIRECTORY = ROOT / ("dist" if RELEASE == OWN_RELEASE else f"build/deb-{RELEASE}")
 COMMAND_TIMEOUT_S = 600
 NEXT_VERSION = "99.0.0"
+#: Runs the script $1 as the user $0. A shutdown stops all processes for a moment. As a parent,
+#: nsenter or runuser could then stop itself for good, and systemd would wait 90 s for it.
+LOGIN = """
+export USER="$0" LOGNAME="$0" SHELL=/bin/bash HOME="$(getent passwd "$0" | cut -d: -f6)"
+cd && setsid setpriv --reuid="$0" --regid="$(id -g "$0")" --init-groups bash --login -c "$1"
+exit
+"""
 #: The marks of every test that uses these hosts. The first one also waits for the Debian root.
 MARKS = [
     pytest.mark.long("test-package"),
@@ -143,14 +150,10 @@ class Host:
         else:
             namespaces.append("--net")
 
-        # A shutdown stops all processes for a moment. As their parent, nsenter would then stop
-        # itself for good, and systemd would wait for its unreaped child. So a shell is the parent.
         done = subprocess.run(
             [
                 *("nsenter", "--no-fork", f"--target={self._init_pid}", *namespaces),
-                *("sh", "-c", '"$@"; exit', "sh"),
-                *("runuser", "--login", user, f"--whitelist-environment={','.join(variables)}"),
-                f"--command=set -eo pipefail\n{script}",
+                *("sh", "-c", LOGIN, user, f"set -eo pipefail\n{script}"),
             ],
             env=variables,
             input=stdin,
