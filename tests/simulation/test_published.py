@@ -8,6 +8,7 @@ from typing import Any, Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
+from supvisors.core.explain import progress
 from supvisors.domain.model import ProcessState
 from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action
@@ -136,6 +137,29 @@ def test_a_drained_program_is_no_failure_while_it_waits_for_the_one_that_it_requ
         commands=((30.0, "alpha", Action.DRAIN, "alpha"),),
     ).world()
     assert run_world(world).failures == {}
+
+
+def test_an_earlier_drain_does_not_excuse_a_hidden_failure(monkeypatch: pytest.MonkeyPatch) -> None:
+    rule = ProcessRule(start_sequence=1, required=True, addresses=("alpha",))
+    scenario = Scenario(
+        rules={
+            "shop:db": rule,
+            "shop:web": replace(rule, requires=("shop:db",)),
+            "shop:log": replace(rule, addresses=("gamma",)),
+        },
+        programs={"shop:db": Program(stop_time_s=(4.0, 4.0))},
+        commands=(
+            (30.0, "alpha", Action.DRAIN, "alpha"),
+            (50.0, "alpha", Action.UNDRAIN, "alpha"),
+            (90.0, "alpha", Action.RESTART, "shop:db"),
+            (90.0, "alpha", Action.RESTART, "shop:web"),
+        ),
+    )
+    assert run_world(scenario.world()).failures == {}
+
+    marks = progress._marks
+    monkeypatch.setattr(progress, "_marks", lambda *args: (*marks(*args), progress._Mark.REPLACED))
+    assert FALSE_STATUS in run_world(scenario.world()).failures
 
 
 def test_new_agent_shows_a_program_as_fatal_while_an_earlier_one_restarts() -> None:

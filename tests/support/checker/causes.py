@@ -132,6 +132,13 @@ class Causes:
             self._all[slot] = causes
             self._match(slot)
 
+    def is_moved(self, run: Run) -> bool:
+        """Return whether a drain or a `move` can explain why an agent stopped a run."""
+        return any(
+            cause.kind is Kind.DRAIN or (isinstance(cause.source, Command) and cause.source.is_move)
+            for cause in self.of_stop.get(run, ())
+        )
+
     def current(self, slot: Slot, at_s: float) -> list[Cause]:
         """Return the causes of a slot that have not expired at a time, whether used or not."""
         previous = slot.last_ended(at_s)
@@ -573,12 +580,7 @@ class Causes:
             return False
 
         worked = [e for e in slot.runs if e.end_s <= run.start_s and slot.ready_s(e) < NEVER]
-        return any(
-            cause.kind is Kind.DRAIN or (isinstance(cause.source, Command) and cause.source.is_move)
-            for origin in worked[-1:]
-            if origin.host != run.host
-            for cause in self.of_stop.get(origin, ())
-        )
+        return any(origin.host != run.host and self.is_moved(origin) for origin in worked[-1:])
 
     def _gives_way(self, slot: Slot, run: Run, other: Run) -> bool:
         """Return whether, without a strategy, a replaced copy or its replacement may stop."""

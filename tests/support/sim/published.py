@@ -27,6 +27,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.rules import ProcessRule, RunningFailureStrategy
 from supvisors.publisher.held_statuses import HeldStatuses
+from tests.support.checker.causes import Causes
 from tests.support.checker.history import (
     NEVER,
     Action,
@@ -359,15 +360,16 @@ class PublishedCheck:
             for each in processes.values()
             for copy in each.all
         )
-        excused = {
-            each
-            for each in processes
-            if self._completed(name, each)
-            or self._is_updated(name, each, is_starting=is_starting)
-            or (is_changing and self._is_moved(f"{name}:{each}"))
-        }
+
+        def is_excused(process: str) -> bool:
+            return (
+                self._completed(name, process)
+                or self._is_updated(name, process, is_starting=is_starting)
+                or (is_changing and self._is_moved(f"{name}:{process}"))
+            )
+
         if formula := self._workload.rules.application(name).operational_status:
-            true = excused | {n for n, p in processes.items() if p.was(S.RUNNING)}
+            true = {n for n, p in processes.items() if p.was(S.RUNNING) or is_excused(n)}
             false = {n for n, p in processes.items() if n in failed or not _is_always_ready(p)}
             values = formula_values(name, formula, true, false)
             may_be_major, may_be_minor, may_be_fine = False in values, bool(failed), True in values
@@ -379,7 +381,7 @@ class PublishedCheck:
             may_be_fine = all(
                 processes[each].was(*PRESENT_STATES)
                 or (S.UNKNOWN, True) in processes[each].ends
-                or each in excused
+                or is_excused(each)
                 or self._may_be_spare(f"{name}:{each}")
                 for each in required - covered
             )
@@ -436,12 +438,7 @@ class PublishedCheck:
         last = self._last_run(program)
         if last is None or last.ending is not Ending.STOPPED_BY_AGENT:
             return False
-        return any(
-            (each.action is Action.DRAIN and last.host in each.targets)
-            or (each.is_move and program in each.targets)
-            for each in self._history.commands
-            if each.issued_s <= last.stopping_s
-        )
+        return Causes(HistoryView(self._history, self._scheduler.now_s)).is_moved(last)
 
     def _completed(self, application: str, process: str) -> bool:
         """Return whether a program has ever exited as expected. Supervisord forgets that."""
