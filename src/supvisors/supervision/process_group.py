@@ -22,14 +22,23 @@ class ProcessGroup:
     The kernel does not reuse the ID while the group has members. Use an instance only until
     `has_members` returns False, and call that often.
 
+    Args:
+        skips_group: only the added descendants outside the group count.
+
     Attributes:
         descendants: the PID and start time of each process that `add_descendants` has found.
     """
 
-    def __init__(self, group_id: int, descendants: tuple[tuple[int, int], ...] = ()) -> None:
+    def __init__(
+        self,
+        group_id: int,
+        descendants: tuple[tuple[int, int], ...] = (),
+        *,
+        skips_group: bool = False,
+    ) -> None:
         self._id = group_id
         self._member = 0
-        self._is_empty = False
+        self._is_empty = skips_group
         self.descendants = descendants
         #: The start time of each process that does not count, by PID. Nor do its children.
         self._spared: dict[int, int] = {}

@@ -85,10 +85,11 @@ class ProcessTree:
     def has_children(self, pid: int) -> bool:
         return any(self._processes[each].parent == pid for each in self._related.get(pid, ()))
 
+    @cached_property
     def orphans(self) -> list[ProcessStat]:
-        """Return the children of this process and of its ancestors, which adopt any daemon."""
+        """The children of the first process and of this one's ancestors, which adopt any daemon."""
         reapers = {1}
-        ancestor = self._processes.get(os.getpid())
+        ancestor = self._processes.get(os.getppid())
         while ancestor is not None and ancestor.pid not in reapers:
             reapers.add(ancestor.pid)
             ancestor = self._processes.get(ancestor.parent)

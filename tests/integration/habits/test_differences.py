@@ -21,6 +21,9 @@ PROGRAMS: Final = {
     # These detach only after the launcher's exit has been seen, as any may on a busy host.
     "leaving": ("sh -c '(sleep 0.2; exec setsid sh worker leaving) <&- >&- 2>&- &'", ONE_SHOT),
     "forking": ("sh -c '(sleep 0.2; setsid -f sh worker forking) <&- >&- 2>&- &'", ONE_SHOT),
+    "slow": ("sh -c 'setsid -f sh worker slow <&- >&- 2>&-; sleep 1000'", ONE_SHOT),
+    "failing": ("sh -c 'setsid -f sh worker failing <&- >&- 2>&-; exit 1'", ONE_SHOT),
+    "updater": ("sh -c 'setsid -f sh update <&- >&- 2>&-; sleep 1000'", ONE_SHOT),
     "hidden": ("sh hide", ONE_SHOT),
     "init": (
         "sh -c 'setsid sh worker service <&- >&- 2>&- & sh worker helper & sleep 1'",
@@ -35,6 +38,8 @@ FILES: Final = {
     'trap "sleep 1; rm $1.lock; exit" TERM; echo $$ >> $1.workers; while :; do sleep 0.1; done',
     "hide": "setsid -f env -i sh worker hidden <&- >&- 2>&-\n"
     "until [ -s hidden.workers ]; do sleep 0.1; done",
+    "update": "until rm update.go 2>&-; do sleep 0.1; done\n"
+    "$CTL restart updater > updater.out 2>&1",
     "server.py": """
 import os, time
 print(os.getpid(), file=open("servers", "a"))
@@ -83,6 +88,27 @@ def test_launcher_has_one_worker_after_each_restart_and_none_after_a_stop(
 
     site.host.rpc().supvisors.stop_application(name, False)
     wait_for(lambda: not any(workers(site, name)), site.host.log)
+
+
+@pytest.mark.parametrize(("name", "state"), [("slow", "RUNNING"), ("failing", "EXITED")])
+def test_daemon_of_a_launcher_that_has_not_completed_runs_once(
+    site: Site, name: str, state: str
+) -> None:
+    site.host.wait_state(name, state)
+    assert workers(site, name) == [True]
+    assert site.ctl("restart", name) == (0, [f"{name}: started", f"{name}: stopped"])
+    assert workers(site, name, 2) == [False, True]
+    assert not site.file(f"{name}.log").exists()
+
+    site.host.wait_state(name, state)
+    site.host.rpc().supvisors.stop_application(name, False)
+    wait_for(lambda: not any(workers(site, name)), site.host.log)
+
+
+def test_detached_script_restarts_a_program_that_looks_like_a_launcher(site: Site) -> None:
+    site.running("updater")
+    site.file("update.go").touch()
+    assert site.lines("updater.out", 2) == ["updater: stopped", "updater: started"]
 
 
 def test_daemon_that_cannot_be_identified_is_reported_after_a_stop(site: Site) -> None:

@@ -21,8 +21,11 @@ from supvisors.supervision.process_tree import ProcessStat, ProcessTree, read_pr
 
 #: A launcher's workers inherit this variable, which identifies them after they have detached.
 LAUNCH_VARIABLE: Final = "SUPVISORS_LAUNCH"
-#: A scan of /proc misses a daemon that forks and exits during it, so this many must confirm it.
-SEARCHES: Final = 2
+#: A scan of /proc misses a daemon that forks and exits during it, so a later one must confirm it.
+CONFIRM_S: Final = 1.0
+#: A server can have the options of a launcher. What it detaches after this time, such as a user's
+#: tmux session, outlives its stop or crash, as under plain Supervisor.
+LAUNCH_NS: Final = 60 * 10**9
 #: The kernel rounds the start time of a process down to a clock tick.
 _TICK_NS: Final = boot_ns(1)
 
@@ -47,6 +50,8 @@ class Background:
         scan: see `Descendants`.
         assigned_to: that field of the program's instruction, when it was last seen.
         launched_ns: when a launcher was spawned, on the clock of `boot_ns`; otherwise 0.
+        has_completed: False if a launcher is being stopped or has crashed. Only its daemons count
+            then, because `Descendants` ends its other processes.
 
     Attributes:
         groups: the IDs of the process groups, as of the last search.
@@ -60,6 +65,7 @@ class Background:
         *,
         is_script: bool = False,
         launched_ns: int = 0,
+        has_completed: bool = True,
     ) -> None:
         self.main = main
         self.is_script = is_script
@@ -68,8 +74,11 @@ class Background:
         self._assigned_to = assigned_to
         self._launched_ns = launched_ns
         self._seen_ns = launched_ns
-        self._processes = ProcessGroup(main.pid, main.descendants)
-        self._searches_left = SEARCHES
+        self._has_completed = has_completed
+        known = main.descendants if has_completed else ()
+        self._processes = ProcessGroup(main.pid, known, skips_group=not has_completed)
+        self._changed_s = now_s()
+        self._is_confirmed = False
         #: The group of each process whose parent was not found with it, by PID and start time.
         self._roots: dict[tuple[int, int], int] = {}
         self._suspects: dict[int, ProcessStat] = {}
@@ -84,13 +93,14 @@ class Background:
         """Whether a launcher has left them, so that there may be daemons among them."""
         return self._launched_ns > 0
 
-    def search(self, pipes: Iterable[int] = ()) -> list[ProcessStat]:
+    def search(self, *, follows_pipes: bool = False) -> list[ProcessStat]:
         """Find the processes again, and return them."""
+        pipes = self.main.pipes if follows_pipes and self._has_completed else ()
         found: list[ProcessStat] = []
         if pipes or self.is_launched or self._processes.exists():
             try:
                 tree = self._scan()
-                found = self._processes.add_descendants(tree, tuple(pipes), self._daemons(tree))
+                found = self._processes.add_descendants(tree, pipes, self._daemons(tree))
             except OSError:  # without /proc, the group itself can still be signalled
                 return []
 
@@ -98,8 +108,9 @@ class Background:
         for each in found:
             self._suspects.pop(each.pid, None)
 
-        before, self._roots = self._roots, _roots_of(found)
-        self._searches_left = SEARCHES if self._roots != before else max(0, self._searches_left - 1)
+        if (roots := _roots_of(found)) != self._roots:
+            self._roots, self._changed_s = roots, now_s()
+        self._is_confirmed = now_s() >= self._changed_s + CONFIRM_S
         return found
 
     def has_moved(self, assigned_to: str) -> bool:
@@ -112,12 +123,12 @@ class Background:
 
     def follow(self) -> bool:
         """Search again if a process may have become a daemon; return whether any may be left."""
-        if self._searches_left or not self._are_roots_unchanged():
+        if not (self._is_confirmed and self._are_roots_unchanged()):
             self.search()
         are_running = self.are_running()
-        if are_running and not self._searches_left:
+        if are_running and self._is_confirmed:
             self._seen_ns = int(now_s() * 1e9)
-        return bool(are_running or self._searches_left or self.suspects)
+        return are_running or not self._is_confirmed or bool(self.suspects)
 
     def spare(self, script: Iterable[ProcessStat]) -> None:
         self._processes.spare(script)
@@ -144,9 +155,9 @@ class Background:
 
         variable = f"{LAUNCH_VARIABLE}={launch_id(os.getpid(), self.main.pid)}".encode()
         daemons = []
-        for orphan in tree.orphans():
+        for orphan in tree.orphans:
             began_ns = boot_ns(orphan.started) + _TICK_NS
-            if began_ns < self._launched_ns:
+            if began_ns < self._launched_ns or self._is_left_out(orphan, tree):
                 continue
             environment = read_proc(orphan.pid, "environ")
             if variable in environment.split(b"\0"):
@@ -154,6 +165,14 @@ class Background:
             elif began_ns >= self._seen_ns and _may_be_ours(orphan, environment):
                 self._suspects[orphan.pid] = orphan
         return daemons
+
+    def _is_left_out(self, orphan: ProcessStat, tree: ProcessTree) -> bool:
+        """Return whether an orphan has not detached from an incomplete launcher, or came later."""
+        return not self._has_completed and (
+            orphan.group_id == self.main.pid
+            or boot_ns(orphan.started) > self._launched_ns + LAUNCH_NS
+            or orphan.pid in tree.attached_to(self.main.pipes)
+        )
 
 
 def _roots_of(processes: list[ProcessStat]) -> dict[tuple[int, int], int]:

@@ -125,6 +125,8 @@ class Families:
         namespec = hooks.namespec
         instruction = self._tracker.instruction(namespec)
         run = self._tracker.run(namespec)
+        if daemons := self._workers_of(hooks, hooks.process.pid, has_completed=False):
+            self._backgrounds.append(daemons)
         self._end(self._of(namespec), _settled_ns(hooks))
 
         is_requested = caller() is not None and may_end_descendants(instruction, run)
@@ -168,9 +170,12 @@ class Families:
 
         main_exit = _main_exit(hooks, status)
         descendants = self.stopping.get(hooks) or self._descendants_of(hooks, pid)
-        if not descendants.must_end(main_exit):
-            self._keep_workers(hooks, pid)
-        if not descendants.stop(main_exit):
+        has_completed = not descendants.must_end(main_exit)
+        is_kept = has_completed or main_exit is not MainExit.STOPPED
+        if is_kept and (workers := self._workers_of(hooks, pid, has_completed=has_completed)):
+            self._unsearched.append(workers)
+        awaits_others = main_exit is MainExit.STOPPED and self.has_remainder(hooks.namespec)
+        if not descendants.stop(main_exit) and not awaits_others:
             return False
 
         wait_s = hooks.process.config.stopwaitsecs
@@ -201,6 +206,8 @@ class Families:
     def _poll_remainders(self) -> None:
         for remainder in list(self._remainders):
             if not remainder.processes.are_running():
+                if remainder.finish is not None and self._has_earlier(remainder):
+                    continue
                 self._remainders.remove(remainder)
                 if remainder.finish is not None:
                     remainder.finish()
@@ -211,6 +218,11 @@ class Families:
                 remainder.processes.kill()
                 remainder.kill_s = time.monotonic() + KILL_REPEAT_S
         self._schedule_poll()  # also after the last one, because `autorestart` may wait for it
+
+    def _has_earlier(self, remainder: _Remainder) -> bool:
+        """Return whether others of its program are still ending, such as a launcher's daemons."""
+        first = next(each for each in self._remainders if each.namespec == remainder.namespec)
+        return first is not remainder
 
     def _schedule_poll(self) -> None:
         self._next_poll_s = time.monotonic() + GROUP_POLL_S
@@ -262,24 +274,33 @@ class Families:
     def _of(self, namespec: str) -> list[Background]:
         return [each for each in self._backgrounds if each.main.namespec == namespec]
 
-    def _keep_workers(self, hooks: ProcessHooks, pid: int) -> None:
+    def _workers_of(
+        self, hooks: ProcessHooks, pid: int, *, has_completed: bool
+    ) -> Background | None:
+        """Return what a main process may leave running, if its program can have workers."""
         instruction = self._tracker.instruction(hooks.namespec)
         if instruction.keeps_running or not self._tracker.conditions.has_failover(hooks.namespec):
-            return
+            return None
         if instruction.is_scheduled or is_job(hooks.process.config):
-            return  # cron leaves a job's children alone too
+            return None  # cron leaves a job's children alone too
 
-        main = hooks.pid_entry(pid, None)
         launched_ns = hooks.spawned_mono_ns if is_launcher(instruction) else 0
-        workers = Background(main, self._scan, instruction.assigned_to, launched_ns=launched_ns)
-        self._unsearched.append(workers)
+        if not (has_completed or launched_ns):
+            return None
+        return Background(
+            hooks.pid_entry(pid, None),
+            self._scan,
+            instruction.assigned_to,
+            launched_ns=launched_ns,
+            has_completed=has_completed,
+        )
 
     def _search_workers(self) -> None:
         """Find what the exits of this iteration have left, in one scan that follows them all."""
         self._tree = None
         unsearched, self._unsearched = self._unsearched, []
         for workers in unsearched:
-            if workers.search(workers.main.pipes) or workers.is_launched:
+            if workers.search(follows_pipes=True) or workers.is_launched:
                 self._backgrounds.append(workers)
 
     def _keep_script(self, main: PidEntry, script: list[ProcessStat]) -> None:
