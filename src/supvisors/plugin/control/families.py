@@ -171,9 +171,12 @@ class Families:
         main_exit = _main_exit(hooks, status)
         descendants = self.stopping.get(hooks) or self._descendants_of(hooks, pid)
         has_completed = not descendants.must_end(main_exit)
+        # A failed launcher's daemons may still serve. `observe_stop` has ended a stopped one's.
         is_kept = has_completed or main_exit is not MainExit.STOPPED
         if is_kept and (workers := self._workers_of(hooks, pid, has_completed=has_completed)):
             self._unsearched.append(workers)
+
+        # The start of `supervisorctl restart` would be rejected while those daemons are ending.
         awaits_others = main_exit is MainExit.STOPPED and self.has_remainder(hooks.namespec)
         if not descendants.stop(main_exit) and not awaits_others:
             return False
