@@ -124,6 +124,25 @@ def test_retry_needs_no_back_off_if_its_application_moves_for_an_unhealthy_progr
     assert ("cause/back-off" in history.violations()) == is_early
 
 
+@pytest.mark.parametrize(("is_hung", "is_early"), [(True, False), (False, True)])
+def test_retry_needs_no_back_off_if_its_application_moves_for_a_program_left_unhealthy(
+    is_hung: bool, is_early: bool
+) -> None:
+    colocated = ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE)
+    history = with_rule(Builder({DB: rule(), WEB: rule()}), colocated)
+    for start_s in (1, 10, 20, 35):
+        history.run(DB, "alpha", start_s, start_s + 5, Ending.CRASHED)
+    web = history.run(WEB, "alpha", 1, 40.5, Ending.STOPPED_BY_AGENT)
+    web.health_restarts = [Interval(at_s, at_s + 1) for at_s in (10, 20, 30)]
+    web.respawns_s = [11, 21, 31]
+    if is_hung:
+        web.lapses.append(Interval(39))
+
+    history.run(DB, "beta", 41)
+    history.run(WEB, "beta", 41)
+    assert ("cause/back-off" in history.violations()) == is_early
+
+
 @pytest.mark.parametrize(("limit", "violations"), [(3, set()), (2, {"cause/restart-limit"})])
 def test_retry_must_respect_the_restart_limit(limit: int, violations: set[str]) -> None:
     assert crash_loop([0.1, 1, 2], restart_limit=limit).violations() == violations

@@ -9,7 +9,7 @@ from typing import Final
 
 from tests.support.checker.causes import Causes
 from tests.support.checker.desired import Switch, Write
-from tests.support.checker.failures import updates_s
+from tests.support.checker.failures import leaves_hung, updates_s
 from tests.support.checker.history import NEVER, Action, Command, Ending, Origin, Run
 from tests.support.checker.move_after import leaves_after_wait
 from tests.support.checker.report import Exemption, Property, Report, Violation
@@ -98,13 +98,18 @@ def _pause_start_s(cluster: HistoryView, slot: Slot, previous: Run, run: Run) ->
     home = cluster.place(slot, previous.host)
     if not cluster.is_colocated(slot) or cluster.place(slot, run.host) == home:
         return previous.end_s
-    lasts = filter(None, (s.last_ended(run.start_s) for s in cluster.members(slot.application)))
-    failed = [each for each in lasts if each.has_failed and cluster.place(slot, each.host) == home]
+    failures_s = []
+    for member in cluster.members(slot.application):
+        last = member.last_ended(run.start_s)
+        if last is None or cluster.place(slot, last.host) != home:
+            continue
 
-    # A program that its host has given up as unhealthy is due at once.
-    if any(each.was_stopped_unhealthy for each in failed):
-        return -math.inf
-    return min((each.end_s for each in failed), default=previous.end_s)
+        # A program that its host has given up as unhealthy is due at once, even if it still runs.
+        if (last.has_failed and last.was_stopped_unhealthy) or leaves_hung(cluster, member, last):
+            return -math.inf
+        if last.has_failed:
+            failures_s.append(last.end_s)
+    return min(failures_s, default=previous.end_s)
 
 
 def _returns_from_new_host(slot: Slot, previous: Run, run: Run) -> bool:
