@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.domain.rules import Check, CheckKind
 from tests.support.checker.builder import Builder, rule
-from tests.support.checker.history import NEVER, Action, Ending, Interval
+from tests.support.checker.history import NEVER, Action, Ending, FaultKind, Interval
 
 DB = "shop:db"
 WEB = "shop:web"
@@ -88,6 +88,18 @@ def test_only_a_late_run_that_a_drain_has_moved_may_be_stopped_for_another_host(
     arrival.late_s = late_s
     history.run(DB, "gamma", 121).passed_s = 125
     assert ("cause/stop" not in history.violations()) == has_cause
+
+
+def test_late_run_may_not_be_stopped_after_a_move_away_from_a_dead_supervisord() -> None:
+    history = Builder({DB: rule(readiness=CHECK), WEB: rule()})
+    history.run(WEB, "gamma", 1)
+    history.run(DB, "alpha", 1, 52, STOPPED).passed_s = 3
+    history.fault(FaultKind.ORPHANED, "alpha", 50, 60)
+    arrival = history.run(DB, "beta", 53, 120, STOPPED)
+    arrival.passed_s = NEVER
+    arrival.late_s = 119
+    history.run(DB, "gamma", 121).passed_s = 125
+    assert "cause/stop" in history.violations()
 
 
 @pytest.mark.parametrize(("sixth_s", "expected"), [(611, set()), (603, {"health/restart-limit"})])

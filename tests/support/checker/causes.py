@@ -134,8 +134,9 @@ class Causes:
 
     def is_moved(self, run: Run) -> bool:
         """Return whether a drain or a `move` can explain why an agent stopped a run."""
+        # The move away from a dead supervisord has the kind of a drain, but no command.
         return any(
-            cause.kind is Kind.DRAIN or (isinstance(cause.source, Command) and cause.source.is_move)
+            isinstance(cause.source, Command) and (cause.kind is Kind.DRAIN or cause.source.is_move)
             for cause in self.of_stop.get(run, ())
         )
 

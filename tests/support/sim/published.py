@@ -438,16 +438,7 @@ class PublishedCheck:
         last = self._last_run(program)
         if last is None or last.ending is not Ending.STOPPED_BY_AGENT:
             return False
-
-        # `Causes` also counts the move away from a dead supervisord, which is no planned work.
-        is_commanded = any(
-            (each.action is Action.DRAIN and last.host in each.targets)
-            or (each.is_move and program in each.targets)
-            for each in self._history.commands
-            if each.issued_s <= last.stopping_s
-        )
-        now_s = self._scheduler.now_s
-        return is_commanded and Causes(HistoryView(self._history, now_s)).is_moved(last)
+        return Causes(HistoryView(self._history, self._scheduler.now_s)).is_moved(last)
 
     def _completed(self, application: str, process: str) -> bool:
         """Return whether a program has ever exited as expected. Supervisord forgets that."""
