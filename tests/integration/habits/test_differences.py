@@ -9,7 +9,7 @@ from typing import Final
 
 import pytest
 
-from tests.integration.habits.site import Site, running_site
+from tests.integration.habits.supervisord import Supervisord, running_supervisord
 from tests.support.live.harness import alive, wait_for
 
 pytestmark = pytest.mark.slow
@@ -53,90 +53,96 @@ time.sleep(1000)
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def supervisord(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Supervisord]:
     sections = [
         f"[program:{name}]\ncommand = RUN {command}\nFAILOVER\n{options}"
         for name, (command, options) in PROGRAMS.items()
     ]
-    with running_site(tmp_path_factory.mktemp("site"), sections, FILES, is_plain=False) as made:
+    with running_supervisord(
+        tmp_path_factory.mktemp("supervisord"), sections, FILES, is_plain=False
+    ) as made:
         yield made
 
 
-def workers(site: Site, name: str, count: int = 1) -> list[bool]:
+def workers(supervisord: Supervisord, name: str, count: int = 1) -> list[bool]:
     """Wait for `count` workers of a launcher, and return which of all are alive."""
-    return [alive(int(pid)) for pid in site.lines(f"{name}.workers", count)]
+    return [alive(int(pid)) for pid in supervisord.lines(f"{name}.workers", count)]
 
 
-def is_reported(site: Site, pid: int, namespec: str) -> bool:
-    warnings = site.host.rpc().supvisors.get_status()["warnings"]
+def is_reported(supervisord: Supervisord, pid: int, namespec: str) -> bool:
+    warnings = supervisord.host.rpc().supvisors.get_status()["warnings"]
     return any(f"process {pid} " in each and namespec in each for each in warnings)
 
 
 @pytest.mark.parametrize("name", ["attached", "detached", "leaving", "forking"])
 def test_launcher_has_one_worker_after_each_restart_and_none_after_a_stop(
-    site: Site, name: str
+    supervisord: Supervisord, name: str
 ) -> None:
-    assert workers(site, name) == [True]
-    site.host.wait_state(name, "EXITED")
-    site.host.rpc().supvisors.restart_application("", name, True)
-    assert workers(site, name, 2) == [False, True]
+    assert workers(supervisord, name) == [True]
+    supervisord.host.wait_state(name, "EXITED")
+    supervisord.host.rpc().supvisors.restart_application("", name, True)
+    assert workers(supervisord, name, 2) == [False, True]
 
-    site.host.wait_state(name, "EXITED")
-    assert site.ctl("restart", name) == (0, [f"{name}: started", f"{name}: stopped"])
-    assert workers(site, name, 3) == [False, False, True]
-    assert not site.file(f"{name}.log").exists()
+    supervisord.host.wait_state(name, "EXITED")
+    assert supervisord.ctl("restart", name) == (0, [f"{name}: started", f"{name}: stopped"])
+    assert workers(supervisord, name, 3) == [False, False, True]
+    assert not supervisord.file(f"{name}.log").exists()
 
-    site.host.rpc().supvisors.stop_application(name, False)
-    wait_for(lambda: not any(workers(site, name)), site.host.log)
+    supervisord.host.rpc().supvisors.stop_application(name, False)
+    wait_for(lambda: not any(workers(supervisord, name)), supervisord.host.log)
 
 
 @pytest.mark.parametrize(("name", "state"), [("slow", "RUNNING"), ("failing", "EXITED")])
 def test_daemon_of_a_launcher_that_has_not_completed_runs_once(
-    site: Site, name: str, state: str
+    supervisord: Supervisord, name: str, state: str
 ) -> None:
-    site.host.wait_state(name, state)
-    assert workers(site, name) == [True]
-    assert site.ctl("restart", name) == (0, [f"{name}: started", f"{name}: stopped"])
-    assert workers(site, name, 2) == [False, True]
-    assert not site.file(f"{name}.log").exists()
+    supervisord.host.wait_state(name, state)
+    assert workers(supervisord, name) == [True]
+    assert supervisord.ctl("restart", name) == (0, [f"{name}: started", f"{name}: stopped"])
+    assert workers(supervisord, name, 2) == [False, True]
+    assert not supervisord.file(f"{name}.log").exists()
 
-    site.host.wait_state(name, state)
-    site.host.rpc().supvisors.stop_application(name, False)
-    wait_for(lambda: not any(workers(site, name)), site.host.log)
-
-
-def test_detached_script_restarts_a_program_that_looks_like_a_launcher(site: Site) -> None:
-    site.running("updater")
-    site.file("update.go").touch()
-    assert site.lines("updater.out", 2) == ["updater: stopped", "updater: started"]
+    supervisord.host.wait_state(name, state)
+    supervisord.host.rpc().supvisors.stop_application(name, False)
+    wait_for(lambda: not any(workers(supervisord, name)), supervisord.host.log)
 
 
-def test_daemon_that_cannot_be_identified_is_reported_after_a_stop(site: Site) -> None:
-    (daemon,) = map(int, site.lines("hidden.workers"))
-    site.host.wait_state("hidden", "EXITED")
+def test_detached_script_restarts_a_program_that_looks_like_a_launcher(
+    supervisord: Supervisord,
+) -> None:
+    supervisord.running("updater")
+    supervisord.file("update.go").touch()
+    assert supervisord.lines("updater.out", 2) == ["updater: stopped", "updater: started"]
+
+
+def test_daemon_that_cannot_be_identified_is_reported_after_a_stop(
+    supervisord: Supervisord,
+) -> None:
+    (daemon,) = map(int, supervisord.lines("hidden.workers"))
+    supervisord.host.wait_state("hidden", "EXITED")
     try:
-        assert not is_reported(site, daemon, "hidden:hidden")
-        site.host.rpc().supvisors.stop_application("hidden", False)
-        wait_for(lambda: is_reported(site, daemon, "hidden:hidden"), every_s=0.2)
+        assert not is_reported(supervisord, daemon, "hidden:hidden")
+        supervisord.host.rpc().supvisors.stop_application("hidden", False)
+        wait_for(lambda: is_reported(supervisord, daemon, "hidden:hidden"), every_s=0.2)
         assert alive(daemon)
     finally:
         os.kill(daemon, signal.SIGKILL)
 
 
-def test_only_a_detached_service_outlives_the_stop_of_an_init_job(site: Site) -> None:
-    site.host.wait_state("init", "EXITED")
-    assert workers(site, "helper") == workers(site, "service") == [True]
-    assert site.ctl("stop", "init:*") == (0, ["init: stopped"])
-    assert (workers(site, "helper"), workers(site, "service")) == ([False], [True])
+def test_only_a_detached_service_outlives_the_stop_of_an_init_job(supervisord: Supervisord) -> None:
+    supervisord.host.wait_state("init", "EXITED")
+    assert workers(supervisord, "helper") == workers(supervisord, "service") == [True]
+    assert supervisord.ctl("stop", "init:*") == (0, ["init: stopped"])
+    assert (workers(supervisord, "helper"), workers(supervisord, "service")) == ([False], [True])
 
 
-def test_server_that_restarts_itself_under_a_wrapper_runs_once(site: Site) -> None:
-    site.running("wrapped")
-    site.file("wrapped.go").touch()
-    assert site.lines("wrapped.out", 2) == ["wrapped: stopped", "wrapped: started"]
-    assert [alive(int(pid)) for pid in site.lines("servers", 2)] == [False, True]
+def test_server_that_restarts_itself_under_a_wrapper_runs_once(supervisord: Supervisord) -> None:
+    supervisord.running("wrapped")
+    supervisord.file("wrapped.go").touch()
+    assert supervisord.lines("wrapped.out", 2) == ["wrapped: stopped", "wrapped: started"]
+    assert [alive(int(pid)) for pid in supervisord.lines("servers", 2)] == [False, True]
 
 
-def test_scheduled_job_has_an_empty_input(site: Site) -> None:
-    site.host.rpc().supvisors.start_process("", "job:job", "", False)
-    assert site.lines("job.out") == ["ended"]
+def test_scheduled_job_has_an_empty_input(supervisord: Supervisord) -> None:
+    supervisord.host.rpc().supvisors.start_process("", "job:job", "", False)
+    assert supervisord.lines("job.out") == ["ended"]

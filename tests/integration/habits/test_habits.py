@@ -16,7 +16,7 @@ from typing import Final
 import pytest
 import supervisor
 
-from tests.integration.habits.site import LONG_STOP_S, Site, running_site
+from tests.integration.habits.supervisord import LONG_STOP_S, Supervisord, running_supervisord
 from tests.support.live.harness import alive, wait_for, wait_program
 
 pytestmark = pytest.mark.slow
@@ -116,9 +116,9 @@ while True:
 
 
 @pytest.fixture(scope="module", params=["plain", "failover"])
-def site(
+def supervisord(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Site]:
+) -> Iterator[Supervisord]:
     sections = [
         f"[program:{name}]\ncommand = RUN {command}\nFAILOVER\n{options}"
         for name, (command, options) in PROGRAMS.items()
@@ -127,154 +127,167 @@ def site(
     (directory / "safe").touch(0o755)
     (directory / "proxy.py").symlink_to(Path(supervisor.__file__).with_name("pidproxy.py"))
     is_plain = request.param == "plain"
-    with running_site(directory, [*sections, OTHER_SECTIONS], FILES, is_plain=is_plain) as made:
+    with running_supervisord(
+        directory, [*sections, OTHER_SECTIONS], FILES, is_plain=is_plain
+    ) as made:
         yield made
 
 
-def test_restart_button_restarts_its_own_program(site: Site) -> None:
-    site.running("button")
-    site.file("button.go").touch()
-    assert site.lines("button.out", 2) == ["button: stopped", "button: started"]
-    assert site.running("button", 2) == [False, True]
+def test_restart_button_restarts_its_own_program(supervisord: Supervisord) -> None:
+    supervisord.running("button")
+    supervisord.file("button.go").touch()
+    assert supervisord.lines("button.out", 2) == ["button: stopped", "button: started"]
+    assert supervisord.running("button", 2) == [False, True]
 
 
-def test_deploy_hook_stops_and_starts_its_own_program(site: Site) -> None:
-    site.running("hook")
-    site.file("hook.go").touch()
-    assert site.lines("hook.out", 3) == ["hook: stopped", "hook: started", "deployed"]
-    assert site.running("hook", 2) == [False, True]
+def test_deploy_hook_stops_and_starts_its_own_program(supervisord: Supervisord) -> None:
+    supervisord.running("hook")
+    supervisord.file("hook.go").touch()
+    assert supervisord.lines("hook.out", 3) == ["hook: stopped", "hook: started", "deployed"]
+    assert supervisord.running("hook", 2) == [False, True]
 
 
-def test_background_loop_that_ignores_the_stop_signal_delays_no_restart(site: Site) -> None:
-    site.running("wrapper")
-    assert site.ctl("restart", "wrapper") == (0, ["wrapper: started", "wrapper: stopped"])
+def test_background_loop_that_ignores_the_stop_signal_delays_no_restart(
+    supervisord: Supervisord,
+) -> None:
+    supervisord.running("wrapper")
+    assert supervisord.ctl("restart", "wrapper") == (0, ["wrapper: started", "wrapper: stopped"])
 
 
-def test_pool_that_ignores_the_stop_signal_finishes_its_task(site: Site) -> None:
-    site.running("pool")
-    site.lines("pool.up")
-    site.ctl("stop", "pool")
-    assert site.lines("pool.status") == ["0"]
+def test_pool_that_ignores_the_stop_signal_finishes_its_task(supervisord: Supervisord) -> None:
+    supervisord.running("pool")
+    supervisord.lines("pool.up")
+    supervisord.ctl("stop", "pool")
+    assert supervisord.lines("pool.status") == ["0"]
 
 
-def test_worker_outlives_its_launcher(site: Site) -> None:
-    site.host.wait_state("launcher", "EXITED")
-    site.running("client")
-    assert [alive(int(pid)) for pid in site.lines("worker")] == [True]
+def test_worker_outlives_its_launcher(supervisord: Supervisord) -> None:
+    supervisord.host.wait_state("launcher", "EXITED")
+    supervisord.running("client")
+    assert [alive(int(pid)) for pid in supervisord.lines("worker")] == [True]
 
 
-def test_listener_hears_of_a_missing_command(site: Site) -> None:
-    wait_for(lambda: "PROCESS_STATE_FATAL" in site.lines("heard"))
-    assert site.lines("heard")[0] == "PROCESS_STATE_BACKOFF"
-    assert "can't find command" in site.host.wait_state("missing", "FATAL")["description"]
+def test_listener_hears_of_a_missing_command(supervisord: Supervisord) -> None:
+    wait_for(lambda: "PROCESS_STATE_FATAL" in supervisord.lines("heard"))
+    assert supervisord.lines("heard")[0] == "PROCESS_STATE_BACKOFF"
+    assert "can't find command" in supervisord.host.wait_state("missing", "FATAL")["description"]
 
 
-def test_own_port_and_missing_log_file_keep_no_client_down(site: Site) -> None:
-    assert site.running("client") == [True]
+def test_own_port_and_missing_log_file_keep_no_client_down(supervisord: Supervisord) -> None:
+    assert supervisord.running("client") == [True]
 
 
-def test_queue_workers_exit_to_load_new_code(site: Site) -> None:
+def test_queue_workers_exit_to_load_new_code(supervisord: Supervisord) -> None:
     """Laravel's `queue:restart` and Symfony's `messenger:stop-workers` do this."""
     names = ("queue_00", "queue_01")
     for name in names:
-        site.running(f"queue:{name}")
-        site.file(f"restart.{name}").touch()
-    assert [site.running(f"queue:{name}", 2) for name in names] == [[False, True]] * 2
+        supervisord.running(f"queue:{name}")
+        supervisord.file(f"restart.{name}").touch()
+    assert [supervisord.running(f"queue:{name}", 2) for name in names] == [[False, True]] * 2
 
 
-def test_stop_waits_for_the_job_of_a_worker(site: Site) -> None:
+def test_stop_waits_for_the_job_of_a_worker(supervisord: Supervisord) -> None:
     """Laravel Horizon asks for a `stopwaitsecs` above that of its longest job."""
-    site.running("graceful")
-    wait_for(site.file("graceful.up").exists)
-    assert site.ctl("stop", "graceful") == (0, ["graceful: stopped"])
-    assert site.file("job").read_text() == "done\n"
+    supervisord.running("graceful")
+    wait_for(supervisord.file("graceful.up").exists)
+    assert supervisord.ctl("stop", "graceful") == (0, ["graceful: stopped"])
+    assert supervisord.file("job").read_text() == "done\n"
 
 
-def test_hangup_reloads_a_server_in_place(site: Site) -> None:
+def test_hangup_reloads_a_server_in_place(supervisord: Supervisord) -> None:
     """Deployments of gunicorn use `supervisorctl signal`, or `kill` with `supervisorctl pid`."""
-    site.running("reloading")
-    wait_for(site.file("reloading.up").exists)
-    assert site.ctl("signal", "HUP", "reloading") == (0, ["reloading: signalled"])
-    site.lines("reloads")
-    os.kill(int(site.ctl("pid", "reloading")[1][0]), signal.SIGHUP)
-    assert site.lines("reloads", 2) == ["reload", "reload"]
-    assert site.running("reloading") == [True]
+    supervisord.running("reloading")
+    wait_for(supervisord.file("reloading.up").exists)
+    assert supervisord.ctl("signal", "HUP", "reloading") == (0, ["reloading: signalled"])
+    supervisord.lines("reloads")
+    os.kill(int(supervisord.ctl("pid", "reloading")[1][0]), signal.SIGHUP)
+    assert supervisord.lines("reloads", 2) == ["reload", "reload"]
+    assert supervisord.running("reloading") == [True]
 
 
-def test_parent_stops_its_children_itself(site: Site) -> None:
+def test_parent_stops_its_children_itself(supervisord: Supervisord) -> None:
     """Celery's example has `killasgroup`, so that only the parent gets the stop signal."""
-    site.running("parent")
-    wait_for(site.file("parent.up").exists)
-    site.ctl("stop", "parent")
-    assert site.lines("stops", 2) == ["parent", "child"]
+    supervisord.running("parent")
+    wait_for(supervisord.file("parent.up").exists)
+    supervisord.ctl("stop", "parent")
+    assert supervisord.lines("stops", 2) == ["parent", "child"]
 
 
-def test_group_restart_starts_each_program_once(site: Site) -> None:
+def test_group_restart_starts_each_program_once(supervisord: Supervisord) -> None:
     """Frappe's `bench restart` names a group with a trailing colon."""
     names = ("bench:back", "bench:front")
     for name in names:
-        site.running(name)
+        supervisord.running(name)
     lines = [f"{name}: {what}" for name in names for what in ("started", "stopped")]
-    assert site.ctl("restart", "bench:") == (0, lines)
-    assert [site.running(name, 2) for name in names] == [[False, True]] * 2
+    assert supervisord.ctl("restart", "bench:") == (0, lines)
+    assert [supervisord.running(name, 2) for name in names] == [[False, True]] * 2
 
 
-def test_server_reads_commands_from_its_input(site: Site) -> None:
+def test_server_reads_commands_from_its_input(supervisord: Supervisord) -> None:
     """Game servers are administered through `supervisorctl fg`."""
-    site.running("console")
-    site.host.rpc().supervisor.sendProcessStdin("console", "save-all\n")
-    assert site.lines("commands") == ["save-all"]
+    supervisord.running("console")
+    supervisord.host.rpc().supervisor.sendProcessStdin("console", "save-all\n")
+    assert supervisord.lines("commands") == ["save-all"]
 
 
-def test_logrotate_and_clear_leave_a_working_log(site: Site) -> None:
+def test_logrotate_and_clear_leave_a_working_log(supervisord: Supervisord) -> None:
     """logrotate renames the file, and sends SIGUSR2 to supervisord."""
-    site.running("rotated")
-    wait_for(site.file("rotated.up").exists)
-    site.lines("rotated.log")
-    site.file("rotated.log").rename(site.file("rotated.log.1"))
-    os.kill(site.host.pid, signal.SIGUSR2)
-    wait_for(site.file("rotated.log").exists)
-    assert site.ctl("clear", "rotated") == (0, ["rotated: cleared"])
-    site.ctl("signal", "USR1", "rotated")
-    assert (site.lines("rotated.log.1"), site.lines("rotated.log")) == (["up"], ["again"])
+    supervisord.running("rotated")
+    wait_for(supervisord.file("rotated.up").exists)
+    supervisord.lines("rotated.log")
+    supervisord.file("rotated.log").rename(supervisord.file("rotated.log.1"))
+    os.kill(supervisord.host.pid, signal.SIGUSR2)
+    wait_for(supervisord.file("rotated.log").exists)
+    assert supervisord.ctl("clear", "rotated") == (0, ["rotated: cleared"])
+    supervisord.ctl("signal", "USR1", "rotated")
+    assert (supervisord.lines("rotated.log.1"), supervisord.lines("rotated.log")) == (
+        ["up"],
+        ["again"],
+    )
 
 
-def test_pidproxy_passes_the_stop_on_to_a_daemon(site: Site) -> None:
+def test_pidproxy_passes_the_stop_on_to_a_daemon(supervisord: Supervisord) -> None:
     """Supervisor's manual runs `mysqld_safe` in this way."""
-    site.running("proxied")
-    daemon = int(site.lines("daemon.pid")[0])
+    supervisord.running("proxied")
+    daemon = int(supervisord.lines("daemon.pid")[0])
     wait_program(daemon, "sleep")
-    assert site.ctl("stop", "proxied") == (0, ["proxied: stopped"])
+    assert supervisord.ctl("stop", "proxied") == (0, ["proxied: stopped"])
     wait_for(lambda: not alive(daemon))
 
 
-def test_fastcgi_worker_exits_after_its_requests(site: Site) -> None:
+def test_fastcgi_worker_exits_after_its_requests(supervisord: Supervisord) -> None:
     """`php-cgi` does so after `PHP_FCGI_MAX_REQUESTS`."""
     for count in (1, 2):
-        site.running("php", count)
+        supervisord.running("php", count)
         with socket.socket(socket.AF_UNIX) as client:
-            client.connect(str(site.file("php.sock")))
+            client.connect(str(supervisord.file("php.sock")))
             assert client.recv(5) == b"hello"
 
 
-def test_repeated_commands_give_the_answers_that_scripts_test(site: Site) -> None:
+def test_repeated_commands_give_the_answers_that_scripts_test(supervisord: Supervisord) -> None:
     """The modules of Ansible, Puppet and Salt read these texts and exit statuses."""
     name = "plain_answers"
-    site.running(name)
-    assert site.ctl("start", name) == (0, [f"{name}: ERROR (already started)"])
-    assert site.ctl("status", name)[0] == 0
-    assert site.ctl("stop", name) == (0, [f"{name}: stopped"])
-    assert site.ctl("stop", name) == (0, [f"{name}: ERROR (not running)"])
-    assert site.ctl("status", name)[0] == 3
-    assert site.ctl("restart", name)[1] == [f"{name}: ERROR (not running)", f"{name}: started"]
-    assert site.running(name, 2) == [False, True]
+    supervisord.running(name)
+    assert supervisord.ctl("start", name) == (0, [f"{name}: ERROR (already started)"])
+    assert supervisord.ctl("status", name)[0] == 0
+    assert supervisord.ctl("stop", name) == (0, [f"{name}: stopped"])
+    assert supervisord.ctl("stop", name) == (0, [f"{name}: ERROR (not running)"])
+    assert supervisord.ctl("status", name)[0] == 3
+    assert supervisord.ctl("restart", name)[1] == [
+        f"{name}: ERROR (not running)",
+        f"{name}: started",
+    ]
+    assert supervisord.running(name, 2) == [False, True]
 
 
-def test_reread_and_update_restart_only_the_edited_program(site: Site) -> None:
+def test_reread_and_update_restart_only_the_edited_program(supervisord: Supervisord) -> None:
     """Most Fabric and Capistrano recipes end with these two commands."""
-    site.running("edited")
-    site.running("console")
-    site.write(site.sections.replace("sleep 1001", "sleep 1002"))
-    assert site.ctl("reread") == (0, ["edited: changed"])
-    assert site.ctl("update") == (0, ["edited: stopped", "edited: updated process group"])
-    assert (site.running("edited", 2), site.running("console")) == ([False, True], [True])
+    supervisord.running("edited")
+    supervisord.running("console")
+    supervisord.write(supervisord.sections.replace("sleep 1001", "sleep 1002"))
+    assert supervisord.ctl("reread") == (0, ["edited: changed"])
+    assert supervisord.ctl("update") == (0, ["edited: stopped", "edited: updated process group"])
+    assert (supervisord.running("edited", 2), supervisord.running("console")) == (
+        [False, True],
+        [True],
+    )

@@ -21,7 +21,7 @@ _PLUGIN: Final = re.compile(r"\[rpcinterface:supvisors\]\n.*\n")
 _RECORD: Final = 'echo $$ >> "$SUPERVISOR_PROCESS_NAME.pids"; exec "$@"'
 
 
-class Site:
+class Supervisord:
     """Runs sections in which `RUN` records a start, and `FAILOVER` stands for that option."""
 
     def __init__(self, directory: Path, sections: str, *, is_plain: bool) -> None:
@@ -84,14 +84,14 @@ class Site:
 
 
 @contextmanager
-def running_site(
+def running_supervisord(
     directory: Path, sections: Iterable[str], files: dict[str, str], *, is_plain: bool
-) -> Iterator[Site]:
-    site = Site(directory, "\n".join(sections), is_plain=is_plain)
+) -> Iterator[Supervisord]:
+    supervisord = Supervisord(directory, "\n".join(sections), is_plain=is_plain)
     for name, text in files.items():
-        site.file(name).write_text(text)
+        supervisord.file(name).write_text(text)
     try:
-        site.host.start(ready=not is_plain)
-        yield site
+        supervisord.host.start(ready=not is_plain)
+        yield supervisord
     finally:
-        site.host.clean()
+        supervisord.host.clean()
