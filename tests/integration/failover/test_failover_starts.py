@@ -208,13 +208,14 @@ def test_without_agent_and_master_only_the_home_starts_unfenced_programs(
     ctl(hosts, "hub", "stop supvisors")
     ctl(hosts, "hub", "restart shop:db")
     ctl(hosts, "hub", "stop shop:ip")
-    with ThreadPoolExecutor() as pool:
-        fenced = pool.submit(fault_of_start, hosts, "hub", "shop:ip")
-        hosts.by_name["edge"].ctl("start", "shop:db")
-    assert "Hint: " in fenced.result().faultString
+    hosts.by_name["edge"].ctl("start", "shop:db")
     assert (copies(hosts, "shop:db"), copies(hosts, "shop:ip")) == (["hub"], [])
-    ctl(hosts, "hub", "start supvisors")
-    hosts.by_name["hub"].wait_state("shop:ip", "RUNNING")
+    assert hosts.by_name["hub"].info("supvisors")["statename"] == "STOPPED"
+
+    # Only the master may start a self-fenced program, so this command first starts the agent.
+    ctl(hosts, "hub", "start shop:ip")
+    assert hosts.by_name["hub"].info("supvisors")["statename"] == "RUNNING"
+    pids_at(hosts, "hub")
 
 
 def test_start_that_the_master_reports_as_failed_has_one_fault_name(tmp_path: Path) -> None:
