@@ -185,8 +185,12 @@ def desired_state(view: ClusterView, kind: str, name: str) -> IntentState:
     return intent.wanted if intent is not None else "auto"
 
 
-def check_master(view: ClusterView) -> None:
-    """Raise `CommandRejectedError` if there is no master, or the cluster is shutting down."""
+def check_master(view: ClusterView, alternative: str = "") -> None:
+    """Raise `CommandRejectedError` if there is no master, or the cluster is shutting down.
+
+    Args:
+        alternative: a sentence about what the operator can do if no master is to be expected.
+    """
     if view.supvisors.state in (*ENDING, SupvisorsState.SHUTDOWN):
         raise CommandRejectedError(
             "SHUTDOWN_STATE",
@@ -194,19 +198,19 @@ def check_master(view: ClusterView) -> None:
             "again when it is back in operation",
         )
     if view.master is None:
-        raise _without_master(view, "no master")
+        raise _without_master(view, "no master", alternative)
 
 
-def check_quorum(view: ClusterView) -> None:
+def check_quorum(view: ClusterView, alternative: str = "") -> None:
     """Raise `CommandRejectedError` if too few hosts are RUNNING to form a quorum."""
     if not view.has_quorum:
-        raise _without_master(view, "no quorum")
+        raise _without_master(view, "no quorum", alternative)
 
 
-def _without_master(view: ClusterView, problem: str) -> CommandRejectedError:
+def _without_master(view: ClusterView, problem: str, alternative: str) -> CommandRejectedError:
     text = view.why_no_master or (
         f"{problem}. Hint: run 'supvisors status' to see which hosts are missing"
     )
-    if view.needs_recovery:
-        text += ". 'supvisors start --here' (start_args) can still start a process on this host"
+    if view.needs_recovery and alternative:
+        text += f". {alternative}"
     return CommandRejectedError("FAILED", text, not_yet=view.has_quorum)

@@ -35,8 +35,10 @@ def has_replicas(context: CommandContext, status: ProcessStatus) -> bool:
 
 def check_start(context: CommandContext) -> None:
     """Reject a start without a master or a quorum."""
-    lookup.check_master(context.view)
-    lookup.check_quorum(context.view)
+    # `start --here` works too, but would run a second copy beside one on a host that is cut off.
+    alternative = "Meanwhile, try 'supervisorctl start' on the host that last ran the program"
+    lookup.check_master(context.view, alternative)
+    lookup.check_quorum(context.view, alternative)
 
 
 def starting_strategy_name(strategy: str | int) -> str:

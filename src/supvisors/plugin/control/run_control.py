@@ -78,7 +78,8 @@ _REJECTIONS: Final = {
     Rejection.NOT_HOME: (
         "{0} has failover in the rules and may belong on another host, and this command cannot "
         "ask the master. Hint: run 'supvisors start {0}' on a director. Without a master, start it "
-        "on the host that last ran it, or run 'supvisors start {0} --here', which needs the agent"
+        "on the host that last ran it. Only if it certainly runs nowhere else, run 'supvisors "
+        "start {0} --here', which needs the agent"
     ),
     Rejection.JOB: (
         "{0} is not started, because its section has a schedule that is not in use. Hint: run "

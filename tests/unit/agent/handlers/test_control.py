@@ -373,6 +373,10 @@ def test_command_that_starts_processes_is_rejected_without_a_quorum(
         fault, text = rejection(context, name, *params)
         assert fault == "FAILED"
         assert_mentions(text, "no quorum", "1 of 2")
+
+        # `start --here` would run a second copy beside the one on the missing host.
+        assert "--here" not in text
+        assert ("'supervisorctl start'" in text) == (name != "drain")
         assert "bring the missing hosts back" in text
     else:
         assert isinstance(perform(context, name, params), Survey if name == "restart" else Deferred)
@@ -625,7 +629,7 @@ def test_invalid_control_command_is_rejected_with_a_reason(
 def test_rejection_without_a_quorum_has_only_one_hint() -> None:
     _, text = rejection(NO_QUORUM, "start_application", "", "web", True)
     assert text.count("Hint:") == 1
-    assert "start --here" in text
+    assert "supervisorctl start" in text
 
 
 def test_quorum_recovery_on_a_working_master_is_rejected_as_unnecessary() -> None:
