@@ -44,7 +44,6 @@ _guard.wrap(reread_as_at_start, None)()
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(hide_own_programs, None)(_guard)
 _guard.wrap(spare_floating_addresses, None)(_guard)
-_guard.wrap(describe_suspensions, None)(_guard)
 _guard.wrap(fix_content_length, None)()
 _guard.wrap(close_pipes_after_log_errors, None)()
 _guard.wrap(retry_after_socket_errors, None)()
@@ -52,6 +51,7 @@ _guard.wrap(track_callers, None)()
 _assembly = Assembly(_guard)
 _guard.wrap(check_start_commands, None)(_guard, _assembly.runs, _assembly.calls)
 _guard.wrap(extend_stop_commands, None)(_guard, _assembly.runs)
+_guard.wrap(describe_suspensions, None)(_guard, _assembly.runs.tracker.conditions)
 
 
 def make_supvisors_rpcinterface(supervisord: Supervisor, **extras: str) -> SupvisorsRPCInterface:

@@ -1,4 +1,4 @@
-"""A real suspension, as the commands of Supvisors and of Supervisor show it."""
+"""A real suspension, and the loss of one of two hosts, as the commands show them."""
 
 from __future__ import annotations
 
@@ -52,3 +52,26 @@ def test_every_command_shows_a_suspension_and_a_client_gets_auto(tmp_path: Path)
 
         host.ctl("stop", "supvisors")
         assert_mentions(host.ctl("status", "shop"), "RUNNING", "SUSPENDED for", "directors")
+
+        # supervisorctl prints only "spawn error" for the rejected start.
+        host.ctl("restart", "shop")
+        assert_mentions(host.ctl("status", "shop"), "STOPPED", "cannot start", "cluster recover")
+        assert "cannot start" not in host.ctl("status", "supvisors")
+
+
+def test_standby_of_two_hosts_shows_that_the_programs_of_its_partner_may_be_down(
+    tmp_path: Path,
+) -> None:
+    programs = "[program:shop]\ncommand = sleep 600\nfailover = together\n"
+    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    with cluster(tmp_path, options=options, programs=programs, names=("alpha", "beta")) as hosts:
+        hosts.start()
+        conf = hosts.by_name["beta"].conf
+
+        def why() -> str:
+            return run("why", "shop", "-c", conf).stdout
+
+        wait_for(lambda: why().startswith("shop:shop is RUNNING on alpha"), why)
+        hosts.kill_host("alpha")
+        wait_for(lambda: why().startswith("shop:shop, last seen on alpha, may be down"), why)
+        assert_mentions(run("status", "-c", conf).stdout, "shop may be down", "(last known)")

@@ -37,11 +37,11 @@ def test_a_full_status_shows_all_tables_and_warnings() -> None:
         "station      Down     1/2",
         "survey       Stopped  0",
         "",
-        "PROCESS         STATE     COPIES  HOST   PID          UPTIME",
-        "station:camera  RUNNING   1/1     alpha  812  1 day, 1:00:05  disabled",
-        "station:camera  STARTING  1/1     beta    77         0:00:02  disabled",
-        "station:radio   EXITED    0/0                                 unexpected exit, "
-        "stopped by an operator",
+        "PROCESS         STATE                  COPIES  HOST   PID          UPTIME",
+        "station:camera  RUNNING                1/1     alpha  812  1 day, 1:00:05  disabled",
+        "station:camera  STARTING (last known)  1/1     beta    77                  disabled",
+        "station:radio   EXITED                 0/0                                 "
+        "unexpected exit, stopped by an operator",
         "",
         "starting station:radio, station:log and station:web: an operator, request 3",
         "",
@@ -171,7 +171,8 @@ def with_health(**states: str) -> Any:
         HealthStatus("station", "camera", host, HealthState[state], f"why {host}")
         for host, state in states.items()
     ]
-    return changed(health=list(map(body_as_dict, health)), intents=[])
+    running = [{**body, "statename": "RUNNING"} for body in STATUS["addresses"]]
+    return changed(health=list(map(body_as_dict, health)), intents=[], addresses=running)
 
 
 def camera_rows(status: Any) -> list[str]:
@@ -192,6 +193,18 @@ def test_a_process_with_many_copies_shows_the_worst_health() -> None:
     (row,) = camera_rows(status)
     assert row.startswith("RUNNING (unhealthy) ")
     assert row.endswith(" on beta: why beta")
+
+
+@pytest.mark.parametrize(
+    ("hosts", "is_marked"), [(["beta", "gamma"], True), (["alpha", "beta"], False)]
+)
+def test_a_process_with_many_copies_is_last_known_if_all_its_hosts_are_missing(
+    hosts: list[str], is_marked: bool
+) -> None:
+    status = changed(processes=[{**body, "addresses": hosts} for body in STATUS["processes"]])
+    status["copies"]["station:camera"]["hosts"] = []
+    (row,) = camera_rows(status)
+    assert ("(last known)" in row) == is_marked
 
 
 @pytest.mark.parametrize(("state", "count"), [("WAITING", 0), ("LATE", 1), ("UNHEALTHY", 1)])

@@ -10,7 +10,7 @@ import json
 import math
 import signal
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from datetime import timedelta
 from typing import TYPE_CHECKING, Final
@@ -35,6 +35,7 @@ from supvisors.cli.show.causes import (
     CauseWarning,
     ago,
     headline,
+    missing_hosts,
     warning_lines,
     warnings_by_cause,
 )
@@ -43,6 +44,7 @@ from supvisors.cli.show.health import (
     copies_text,
     health_text,
     is_health_shown,
+    last_known_text,
     least_healthy_host,
     others_text,
     ready_text,
@@ -148,7 +150,8 @@ def status(
     hosts could not.
 
     A process that has not passed its health checks is shown as RUNNING (waiting), RUNNING (late) or
-    RUNNING (unhealthy), with the reason. The last two cause a warning and match --failed.
+    RUNNING (unhealthy), with the reason. The last two cause a warning and match --failed. One whose
+    host does not respond is shown as RUNNING (last known), unless a master has given up that host.
 
     Supvisors' own programs are shown only if they are not running, and the checksum of the rules
     only if it differs between hosts.
@@ -293,6 +296,7 @@ def show_status(
     suspended: dict[str, dict[str, int]] = {}
     for each in found.get("suspensions", []):
         suspended.setdefault(each["namespec"], {})[each["address"]] = each["since_ms"]
+    missing = set(missing_hosts(found))
     print_table(
         console,
         ("PROCESS", "STATE", "COPIES", "HOST", "PID", "UPTIME", ""),
@@ -309,6 +313,7 @@ def show_status(
                 found["copies"].get(namespec_of(body)),
                 health.get(namespec_of(body), {}),
                 suspended.get(namespec_of(body), {}),
+                missing,
                 now_ms,
             )
         ),
@@ -430,6 +435,7 @@ def _process_cells(
     copies: CopiesBody | None,
     health: Mapping[str, HealthBody],
     suspended_ms: Mapping[str, int],
+    missing: Set[str],
     now_ms: int,
 ) -> Iterator[tuple[tuple[str | Text, ...], str]]:
     """Yield state, count, host, pid and uptime: for each copy, or once for the whole process.
@@ -438,6 +444,7 @@ def _process_cells(
 
     Args:
         suspended_ms: by host, since when the process is suspended there.
+        missing: the hosts that do not respond.
     """
     count = copies_text(copies)
     names = {host: each["statename"] for host, each in health.items()}
@@ -450,6 +457,9 @@ def _process_cells(
         if host in suspended_ms:
             state = suspended_text(copy["statename"])
             reason = f"suspended {_age(suspended_ms[host], now_ms)}"
+        elif host in missing:
+            state = last_known_text(copy["statename"])
+            uptime = ""
         elif is_health_shown(copy["statename"], names.get(host, "NONE")):
             state = health_text(copy["statename"], names[host])
             reason = health[host]["reason"]
@@ -457,15 +467,29 @@ def _process_cells(
     if not listed:
         hosts = body["addresses"]
         location = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
-        state = state_text(body, is_bad=not body["expected_exit"])
-        reason = ""
-        if suspended_ms:
-            state = suspended_text(body["statename"])
-            reason = f"suspended {_age(min(suspended_ms.values()), now_ms)}"
-        elif host := least_healthy_host(body["statename"], names):
-            state = health_text(body["statename"], names[host])
-            reason = ": ".join(filter(None, (f"on {host}", health[host]["reason"])))
+        state, reason = _overall_state(body, health, suspended_ms, missing, now_ms)
         yield (state, count, location, "", ""), reason
+
+
+def _overall_state(
+    body: ProcessBody,
+    health: Mapping[str, HealthBody],
+    suspended_ms: Mapping[str, int],
+    missing: Set[str],
+    now_ms: int,
+) -> tuple[Text, str]:
+    """Return the state of a process whose copies share one row, and the reason for it or ''."""
+    statename = body["statename"]
+    if suspended_ms:
+        return suspended_text(statename), f"suspended {_age(min(suspended_ms.values()), now_ms)}"
+    if body["addresses"] and missing >= set(body["addresses"]):
+        return last_known_text(statename), ""
+
+    names = {host: each["statename"] for host, each in health.items()}
+    if host := least_healthy_host(statename, names):
+        reason = ": ".join(filter(None, (f"on {host}", health[host]["reason"])))
+        return health_text(statename, names[host]), reason
+    return state_text(body, is_bad=not body["expected_exit"]), ""
 
 
 def _uptime(duration_ms: int) -> str:

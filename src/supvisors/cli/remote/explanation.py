@@ -84,12 +84,15 @@ class Explanation:
             return causes.suspension_text(self._status, self._suspensions)
 
         where = f" on {listed(self._hosts)}" if self._hosts else ""
+        if self._is_application and self._health == "Down":
+            return f"{self._name} is down"
+        if self._hosts and set(self._hosts) <= set(causes.missing_hosts(self._status)):
+            return f"{self._name}, last seen{where}, may be down"
+
         if not self._is_application:
             states = listed((each["statename"] for each in self._processes.values()), "or")
             return f"{with_verb(self._processes)} {states}{where}"
 
-        if self._health == "Down":
-            return f"{self._name} is down"
         if self._health == "Degraded":
             return f"{self._name} is degraded{where}"
         if self._health == "Progressing":

@@ -75,7 +75,7 @@ def headline(status: StatusBody, part: StatusBody) -> str:
     if masterless := masterless_problem(status):
         waiting = set(map(application_of, awaiting_master(status)))
         down = [name for name in _applications_at(part, "Down") if name in waiting]
-        return _without_master(status, masterless, down)
+        return _without_master(status, masterless, down, _out_of_sight(status, part))
 
     for level in ("Down", "Degraded"):
         if text := _about_applications(status, part, level):
@@ -149,15 +149,31 @@ def _is_job(problem: ClusterProblemBody) -> bool:
     return problem["code"].startswith("job_")
 
 
-def _without_master(status: StatusBody, problem: ClusterProblemBody, down: list[str]) -> str:
+def _out_of_sight(status: StatusBody, part: StatusBody) -> list[str]:
+    """Return the applications in a part of a status that were last seen only on missing hosts."""
+    hosts = defaultdict(set)
+    for each in status["processes"]:
+        hosts[each["application_name"]].update(each["addresses"])
+    missing = set(missing_hosts(status))
+    degraded = _applications_at(part, "Degraded")
+    return [name for name in degraded if hosts[name] and hosts[name] <= missing]
+
+
+def _without_master(
+    status: StatusBody, problem: ClusterProblemBody, down: list[str], unseen: list[str]
+) -> str:
     cause = cause_of(status, problem)
-    missing = _missing_hosts(status)
+    missing = missing_hosts(status)
     if problem["code"] != "no_quorum" or not missing:
         return f"Nothing can start here, because {cause}."
 
     # From one side of a partition, an application seems down although the other side runs it.
     if not are_switched_off(status):
-        effect = f"{with_verb(down)} not running here" if down else "Nothing starts here"
+        effect = "This host can take nothing over"
+        if down:
+            effect = f"{with_verb(down)} not running here"
+        elif unseen:
+            effect = f"{listed(unseen)} may be down"
         return f"{effect}, because {cause}. Check {listed(missing)}, and the network."
 
     effect = f"{with_verb(down)} down" if down else "Nothing can fail over"
@@ -262,10 +278,11 @@ def about(name: str, reason: str) -> str:
 
 def are_switched_off(status: StatusBody) -> bool:
     """Return whether all missing hosts are known to be off, so that nothing runs on them."""
-    return set(_missing_hosts(status)) <= set(status["absent"])
+    return set(missing_hosts(status)) <= set(status["absent"])
 
 
-def _missing_hosts(status: StatusBody) -> list[str]:
+def missing_hosts(status: StatusBody) -> list[str]:
+    """Return the hosts whose present state is unknown."""
     return [each["address_name"] for each in status["addresses"] if each["statename"] != "RUNNING"]
 
 
@@ -281,7 +298,7 @@ def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
 
     # In a star, most hosts can be running although the few that vote are not.
     total = len(status["addresses"])
-    running = total - len(_missing_hosts(status))
+    running = total - len(missing_hosts(status))
     if 2 * running > total:
         return "too few of the hosts that elect the master can be reached"
 

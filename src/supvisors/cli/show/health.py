@@ -46,6 +46,11 @@ def suspended_text(statename: str) -> Text:
     return Text(f"{statename} (suspended)", BAD)
 
 
+def last_known_text(statename: str) -> Text:
+    """Return the state of a process whose host does not respond."""
+    return Text(f"{statename} (last known)", BUSY)
+
+
 def copies_text(copies: CopyCountsBody | None) -> Text:
     """Format the agent's count of running and expected copies; None means that it is unknown."""
     if not copies:

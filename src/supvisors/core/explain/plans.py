@@ -260,7 +260,7 @@ def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
         elif status.reason is Reason.REQUIREMENT_MOVES and status.subject not in own:
             yield f"{name} requires {status.subject}, which moves first"
         elif status.reason is Reason.FENCING:
-            yield f"waiting until the copy on {status.subject} must have stopped itself"
+            yield f"waiting until the copy on {status.subject} is certainly suspended or stopped"
         elif _is_awaited_job(plan.slots[key]):
             hint = status_texts.STOP_JOB.format(subject=name, application=name.partition(":")[0])
             yield f"the scheduled job {name} is still running on {status.cause.address}; {hint}"

@@ -327,3 +327,31 @@ def test_a_paused_program_is_not_suspended() -> None:
     cluster.request("alpha", "pause", "shop")
     cluster.seconds(3)
     assert not cluster.nodes["alpha"].tap.runs.instruction(WEB).suspends
+
+
+def one_of_two_hosts(host: str) -> Any:
+    """Return the status on a host whose partner has vanished. The program ran on alpha."""
+    cluster = started(hosts=HOSTS[:2])
+    cluster.nodes["beta" if host == "alpha" else "alpha"].is_up = False
+    cluster.seconds(20)
+    return query(cluster, "get_status", host=host)
+
+
+def row_of_program(status: Any) -> str:
+    out = io.StringIO()
+    show_status(Console(file=out, width=400), status, status["now_ms"])
+    (row,) = (line for line in out.getvalue().splitlines() if line.startswith(WEB))
+    return row
+
+
+def test_standby_of_two_hosts_does_not_claim_that_the_program_of_its_lost_partner_runs() -> None:
+    status = one_of_two_hosts("beta")
+    assert headline(status, status).startswith("shop may be down, because only 1 of 2 hosts")
+    assert "RUNNING (last known)" in row_of_program(status)
+    assert ":00:" not in row_of_program(status), "its uptime is unknown"
+
+
+def test_active_one_of_two_hosts_shows_its_own_program_as_running() -> None:
+    status = one_of_two_hosts("alpha")
+    assert headline(status, status).startswith("This host can take nothing over, because only 1")
+    assert "last known" not in row_of_program(status)

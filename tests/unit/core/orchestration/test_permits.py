@@ -80,7 +80,7 @@ def test_plan_shows_that_a_failover_waits_for_self_fencing() -> None:
     cluster.run_for(2)
     cluster.lose("beta")
     (plan,) = cluster.core.view().plans
-    assert plan.why.endswith("waiting until the copy on beta must have stopped itself")
+    assert plan.why.endswith("waiting until the copy on beta is certainly suspended or stopped")
 
 
 def running_with(self_fence_s: int) -> ManagedCluster:
