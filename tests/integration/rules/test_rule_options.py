@@ -320,7 +320,8 @@ def test_check_with_a_variable_runs_only_where_it_is_written(tmp_path: Path) -> 
         def health() -> list[str]:
             return [each["statename"] for each in hosts.status("alpha")["health"]]
 
-        wait_for(lambda: health() == ["LATE", "LATE", "READY"], hosts.logs)
+        # gamma skips the check, so its process has no health state.
         (warning,) = wait_for(lambda: hosts.warnings_with("alpha", "check_cannot_run"), hosts.logs)
+        wait_for(lambda: health() == ["LATE", "LATE"], lambda: str(health()))
         assert_mentions(warning, "gamma", "environment")
         assert "hunter2" not in str([hosts.status("alpha"), rule(hosts)])
