@@ -272,9 +272,9 @@ def show_status(
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
+    missing = set(missing_hosts(found))
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
-    running = {b["address_name"] for b in found["addresses"] if b["statename"] == "RUNNING"}
-    absent = set(found["absent"]) - running
+    absent = missing.intersection(found["absent"])
     reserved = ["RESERVED"] if any(body["loading"] for body in found["addresses"]) else []
     print_table(
         console,
@@ -296,7 +296,6 @@ def show_status(
     suspended: dict[str, dict[str, int]] = {}
     for each in found.get("suspensions", []):
         suspended.setdefault(each["namespec"], {})[each["address"]] = each["since_ms"]
-    missing = set(missing_hosts(found))
     print_table(
         console,
         ("PROCESS", "STATE", "COPIES", "HOST", "PID", "UPTIME", ""),
