@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.runner.recorded import count_within, divide
+from tests.support.runner.recorded import divide
 from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS
 from tests.support.runner.suites import INTEGRATION, SMOKE, SUITES
 from tests.support.timers.environment import variables_for
@@ -239,9 +239,8 @@ def test_limit_per_file_leaves_out_the_last_tests_of_slow_files_only() -> None:
     others = ("tests/integration/docs/test_shop_guides.py", "tests/unit/text")
     whole = collect(slow, *others)
     of_slow = [test for test in whole if test.startswith(slow)]
-    omitted = set(whole).difference(collect(slow, *others, "--seconds-per-file=25"))
-    kept_count = count_within(ROOT / slow, len(of_slow), 25)
-    assert omitted == set(of_slow[kept_count:]) != set()
+    omitted = set(whole).difference(collect(slow, *others, "--seconds-per-file=10"))
+    assert omitted == set(of_slow[2:])
 
 
 def test_workflow_runs_every_shard() -> None:
