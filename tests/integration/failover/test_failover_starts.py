@@ -34,14 +34,14 @@ PROGRAMS = programs({"shop": ("api", "db", "ip", "once")}, {"once": "echo done"}
 #: Plain Supervisor also reports this if the job exits before the start call has checked its state.
 QUICK_EXIT = "shop:once: ERROR (abnormal termination)"
 #: A director, a console, and a member that may not send commands.
-NAMES = ("hub", "desk", "edge")
+NAMES = ("head", "desk", "edge")
 MOVE_AFTER_S = 12
 COUNTDOWN = re.compile(r"failing on alpha for \d+ s\. In about \d+ s, shop tries beta")
 
 
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
-    options = "cluster = star\ndirectors = hub\nconsoles = desk"
+    options = "cluster = star\ndirectors = head\nconsoles = desk"
     with managed(tmp_path_factory.mktemp("star"), RULES, options, PROGRAMS, names=NAMES) as hosts:
         hosts.start()
         wait_for(lambda: all(copies(hosts, name) for name in SERVICES), hosts.logs)
@@ -63,7 +63,7 @@ def pids_at(hosts: LiveCluster, home: str) -> set[int]:
 
 def move_to(hosts: LiveCluster, home: str) -> None:
     if copies(hosts, "shop:db") != [home]:
-        hosts.by_name["hub"].rpc().supvisors.move_process("shop:*", home)
+        hosts.by_name["head"].rpc().supvisors.move_process("shop:*", home)
 
 
 def begin_waiting_start(
@@ -99,12 +99,12 @@ def fault_of_start(hosts: LiveCluster, name: str, namespec: str) -> Fault:
 def test_start_of_a_running_program_succeeds_on_standbys_and_changes_nothing(
     hosts: LiveCluster,
 ) -> None:
-    move_to(hosts, "hub")
-    before = pids_at(hosts, "hub")
+    move_to(hosts, "head")
+    before = pids_at(hosts, "head")
     for name in ("desk", "edge"):
         assert hosts.by_name[name].ctl("start", "shop:db").strip() == "shop:db: started"
-    assert fault_of_start(hosts, "hub", "shop:db").faultCode == Faults.ALREADY_STARTED
-    assert pids_at(hosts, "hub") == before
+    assert fault_of_start(hosts, "head", "shop:db").faultCode == Faults.ALREADY_STARTED
+    assert pids_at(hosts, "head") == before
 
 
 @pytest.mark.parametrize("home", NAMES)
@@ -130,7 +130,7 @@ def test_start_on_a_standby_waits_for_the_host_that_has_stopped_the_program(
     wait_copies(hosts, "shop:api", [])
 
     with ThreadPoolExecutor() as pool:
-        start = begin_waiting_start(hosts, pool, "hub", "shop:api")
+        start = begin_waiting_start(hosts, pool, "head", "shop:api")
         assert copies(hosts, "shop:api") == []
         ctl(hosts, "desk", "start shop:api")
         pid = pid_of(hosts, "shop:api", "desk")
@@ -144,9 +144,9 @@ def test_waiting_start_does_not_override_a_later_stop(hosts: LiveCluster) -> Non
     ctl(hosts, "desk", "stop shop:api")
     wait_copies(hosts, "shop:api", [])
 
-    cluster = hosts.by_name["hub"].rpc().supvisors
+    cluster = hosts.by_name["head"].rpc().supvisors
     with ThreadPoolExecutor() as pool:
-        start = begin_waiting_start(hosts, pool, "hub", "shop:api")
+        start = begin_waiting_start(hosts, pool, "head", "shop:api")
         cluster.stop_programs("shop")
     assert "ERROR" in start.result()
     assert copies(hosts, "shop:api") == []
@@ -180,7 +180,7 @@ def test_standby_starts_stopped_services_in_their_home_and_a_late_start_there_re
 
     # This takes `STOPPING_HOST_WAIT_S`, because desk does not start them in time.
     count = desk.log().count("spawned: 'once'")
-    hosts.by_name["hub"].ctl("start", "shop:*", timeout_s=120)
+    hosts.by_name["head"].ctl("start", "shop:*", timeout_s=120)
     too_early = pids_at(hosts, "desk")
     assert desk.log().count("spawned: 'once'") == count
 
@@ -195,27 +195,27 @@ def test_member_does_not_start_a_program_whose_application_has_left(hosts: LiveC
     move_to(hosts, "edge")
     ctl(hosts, "edge", "stop shop:api")
     wait_copies(hosts, "shop:api", [])
-    move_to(hosts, "hub")
-    wait_copies(hosts, "shop:db", ["hub"])
+    move_to(hosts, "head")
+    wait_copies(hosts, "shop:db", ["head"])
     hosts.by_name["edge"].ctl("start", "shop:api")
-    pids_at(hosts, "hub")
+    pids_at(hosts, "head")
 
 
 def test_without_agent_and_master_only_the_home_starts_unfenced_programs(
     hosts: LiveCluster,
 ) -> None:
-    move_to(hosts, "hub")
-    ctl(hosts, "hub", "stop supvisors")
-    ctl(hosts, "hub", "restart shop:db")
-    ctl(hosts, "hub", "stop shop:ip")
+    move_to(hosts, "head")
+    ctl(hosts, "head", "stop supvisors")
+    ctl(hosts, "head", "restart shop:db")
+    ctl(hosts, "head", "stop shop:ip")
     hosts.by_name["edge"].ctl("start", "shop:db")
-    assert (copies(hosts, "shop:db"), copies(hosts, "shop:ip")) == (["hub"], [])
-    assert hosts.by_name["hub"].info("supvisors")["statename"] == "STOPPED"
+    assert (copies(hosts, "shop:db"), copies(hosts, "shop:ip")) == (["head"], [])
+    assert hosts.by_name["head"].info("supvisors")["statename"] == "STOPPED"
 
     # Only the master may start a self-fenced program, so this command first starts the agent.
-    ctl(hosts, "hub", "start shop:ip")
-    assert hosts.by_name["hub"].info("supvisors")["statename"] == "RUNNING"
-    pids_at(hosts, "hub")
+    ctl(hosts, "head", "start shop:ip")
+    assert hosts.by_name["head"].info("supvisors")["statename"] == "RUNNING"
+    pids_at(hosts, "head")
 
 
 def test_start_that_the_master_reports_as_failed_has_one_fault_name(tmp_path: Path) -> None:

@@ -108,7 +108,7 @@ while True:
     header = dict(word.split(":") for word in sys.stdin.readline().split())
     body = sys.stdin.read(int(header["len"]))
     if "processname:missing" in body:
-        print(header["eventname"], file=open("heard", "a"))
+        print(header["eventname"], file=open("received", "a"))
     print("RESULT 2\\nOK", end="", flush=True)
 """,
     "safe": "#!/bin/sh\nsleep 1000 & echo $! > daemon.pid; wait",
@@ -168,8 +168,8 @@ def test_worker_outlives_its_launcher(supervisord: Supervisord) -> None:
 
 
 def test_listener_hears_of_a_missing_command(supervisord: Supervisord) -> None:
-    wait_for(lambda: "PROCESS_STATE_FATAL" in supervisord.lines("heard"))
-    assert supervisord.lines("heard")[0] == "PROCESS_STATE_BACKOFF"
+    wait_for(lambda: "PROCESS_STATE_FATAL" in supervisord.lines("received"))
+    assert supervisord.lines("received")[0] == "PROCESS_STATE_BACKOFF"
     assert "can't find command" in supervisord.host.wait_state("missing", "FATAL")["description"]
 
 

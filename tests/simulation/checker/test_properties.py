@@ -107,20 +107,26 @@ def test_only_a_host_that_the_earlier_passes_have_missed_needs_no_back_off(
     assert history.violations() == violations
 
 
-@pytest.mark.parametrize(("is_unhealthy", "is_early"), [(True, False), (False, True)])
-def test_retry_needs_no_back_off_if_its_application_moves_for_an_unhealthy_program(
-    is_unhealthy: bool, is_early: bool
-) -> None:
+def moved_during_back_off() -> Builder:
+    """Return a history in which a shop moves to beta a second after a crash of its database."""
     colocated = ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE)
     history = with_rule(Builder({DB: rule(), WEB: rule()}), colocated)
     for start_s in (1, 10, 20, 35):
         history.run(DB, "alpha", start_s, start_s + 5, Ending.CRASHED)
+    history.run(DB, "beta", 41)
+    history.run(WEB, "beta", 41)
+    return history
+
+
+@pytest.mark.parametrize(("is_unhealthy", "is_early"), [(True, False), (False, True)])
+def test_retry_needs_no_back_off_if_its_application_moves_for_an_unhealthy_program(
+    is_unhealthy: bool, is_early: bool
+) -> None:
+    history = moved_during_back_off()
     web = history.run(WEB, "alpha", 1, 40.5, Ending.CRASHED)
     if is_unhealthy:
         web.health_restarts.append(Interval(40.2))
 
-    history.run(DB, "beta", 41)
-    history.run(WEB, "beta", 41)
     assert ("cause/back-off" in history.violations()) == is_early
 
 
@@ -128,18 +134,13 @@ def test_retry_needs_no_back_off_if_its_application_moves_for_an_unhealthy_progr
 def test_retry_needs_no_back_off_if_its_application_moves_for_a_program_left_unhealthy(
     is_hung: bool, is_early: bool
 ) -> None:
-    colocated = ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE)
-    history = with_rule(Builder({DB: rule(), WEB: rule()}), colocated)
-    for start_s in (1, 10, 20, 35):
-        history.run(DB, "alpha", start_s, start_s + 5, Ending.CRASHED)
+    history = moved_during_back_off()
     web = history.run(WEB, "alpha", 1, 40.5, Ending.STOPPED_BY_AGENT)
     web.health_restarts = [Interval(at_s, at_s + 1) for at_s in (10, 20, 30)]
     web.respawns_s = [11, 21, 31]
     if is_hung:
         web.lapses.append(Interval(39))
 
-    history.run(DB, "beta", 41)
-    history.run(WEB, "beta", 41)
     assert ("cause/back-off" in history.violations()) == is_early
 
 

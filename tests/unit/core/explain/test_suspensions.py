@@ -78,6 +78,17 @@ def query(cluster: ExecutingCluster, name: str, *params: str, host: str = "alpha
     return perform(context_for(core.view(), core.rules), name, params)
 
 
+def status_lines(status: Any) -> list[str]:
+    out = io.StringIO()
+    show_status(Console(file=out, width=400), status, status["now_ms"])
+    return out.getvalue().splitlines()
+
+
+def row_of_program(status: Any) -> str:
+    (row,) = (line for line in status_lines(status) if line.startswith(WEB))
+    return row
+
+
 def history(cluster: ExecutingCluster) -> list[HistoryEntry]:
     entries = SystemHistory(None)
     for output in cluster.nodes["alpha"].outputs:
@@ -107,14 +118,11 @@ def test_a_suspended_application_is_down_until_it_continues() -> None:
 def test_status_of_a_cut_off_host_gives_the_cause_and_duration_and_offers_recovery() -> None:
     cluster = cut_off()
     status = query(cluster, "get_status")
-    status["now_ms"] = now_ms = cluster.nodes["alpha"].tap.wall_ns() // 1_000_000
+    status["now_ms"] = cluster.nodes["alpha"].tap.wall_ns() // 1_000_000
     assert_mentions(headline(status, status), "shop was suspended on alpha 20 s", "directors")
 
-    out = io.StringIO()
-    show_status(Console(file=out, width=400), status, now_ms)
-    lines = out.getvalue().splitlines()
-    (row,) = (line for line in lines if line.startswith(WEB))
-    assert_mentions(row, "RUNNING (suspended)", "20 s")
+    assert_mentions(row_of_program(status), "RUNNING (suspended)", "20 s")
+    lines = status_lines(status)
     (warning,) = (line for line in lines if line.startswith("warning: alpha suspended"))
     assert_mentions(warning, WEB, "20 s", "gone for good", "supvisors cluster recover")
 
@@ -335,13 +343,6 @@ def one_of_two_hosts(host: str) -> Any:
     cluster.nodes["beta" if host == "alpha" else "alpha"].is_up = False
     cluster.seconds(20)
     return query(cluster, "get_status", host=host)
-
-
-def row_of_program(status: Any) -> str:
-    out = io.StringIO()
-    show_status(Console(file=out, width=400), status, status["now_ms"])
-    (row,) = (line for line in out.getvalue().splitlines() if line.startswith(WEB))
-    return row
 
 
 def test_standby_of_two_hosts_does_not_claim_that_the_program_of_its_lost_partner_runs() -> None:
