@@ -7,7 +7,6 @@ needs no code here.
 
 from __future__ import annotations
 
-import dataclasses
 import random
 import time
 from collections import deque
@@ -40,7 +39,7 @@ from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessState
 from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run
-from tests.support.bus.anything import Anything, type_hints
+from tests.support.bus.anything import Anything, fields_of
 from tests.support.live.members import Member
 
 #: Names that pass validation, and that mean something to a terminal, a format or a command.
@@ -64,30 +63,27 @@ _POSITIONS: Final = frozenset(
 _Field = tuple[tuple[str | int, ...], Any]
 
 
-def _fields(value: Any, kind: Any, path: tuple[str | int, ...] = ()) -> Iterator[_Field]:
+def all_fields(value: Any, kind: Any, path: tuple[str | int, ...] = ()) -> Iterator[_Field]:
     """Yield all fields of a message at any depth. Of a sequence, only the first items count."""
-    if dataclasses.is_dataclass(value) or isinstance(value, msgspec.Struct):
-        value_type: Any = type(value)
-        for name, hint in type_hints(value_type).items():
-            if hint not in (bytes, msgspec.Raw) and not name.startswith("_"):
-                yield (*path, name), hint
-                yield from _fields(getattr(value, name), hint, (*path, name))
-    elif get_origin(kind) is tuple and get_args(kind)[-1] is Ellipsis:
+    value_type: Any = type(value)
+    for name, hint in fields_of(value_type).items():
+        if hint not in (bytes, msgspec.Raw) and not name.startswith("_"):
+            yield (*path, name), hint
+            yield from all_fields(getattr(value, name), hint, (*path, name))
+    if get_origin(kind) is tuple and get_args(kind)[-1] is Ellipsis:
         for index, item in enumerate(value[:2]):
-            yield from _fields(item, get_args(kind)[0], (*path, index))
+            yield from all_fields(item, get_args(kind)[0], (*path, index))
 
 
-def _with(value: Any, path: tuple[str | int, ...], new: Any) -> Any:
+def with_field(value: Any, path: tuple[str | int, ...], new: Any) -> Any:
+    """Return a copy of a message in which the field at `path` has a new value."""
     if not path:
         return new
     step = path[0]
     if isinstance(step, int):
-        return (*value[:step], _with(value[step], path[1:], new), *value[step + 1 :])
-    inner = _with(getattr(value, step), path[1:], new)
-    replace: Any = dataclasses.replace
-    if isinstance(value, msgspec.Struct):
-        replace = msgspec.structs.replace
-    return replace(value, **{step: inner})
+        return (*value[:step], with_field(value[step], path[1:], new), *value[step + 1 :])
+    inner = with_field(getattr(value, step), path[1:], new)
+    return value.__replace__(**{step: inner})
 
 
 class ForgingCodec(Codec):
@@ -135,18 +131,18 @@ class ForgingCodec(Codec):
             changes = list(self._choose(envelope, self._rng.choice((0, 0, 1, 2, 5, 10))))
         for path, new in changes:
             with suppress(AttributeError, IndexError):  # this heartbeat lacks the part
-                envelope = _with(envelope, path, new)
+                envelope = with_field(envelope, path, new)
         return super().encode(envelope)
 
     def _choose(self, envelope: Envelope, count: int) -> Iterator[_Field]:
         """Yield up to `count` fields with new values."""
         rng = self._rng
         for _ in range(count):
-            path, kind = rng.choice(list(_fields(envelope, None)))
+            path, kind = rng.choice(list(all_fields(envelope, None)))
             if path[-1] in _POSITIONS and rng.random() < 0.9:
                 continue
             new = self.anything().of(kind)
-            changed = _with(envelope, path, new)
+            changed = with_field(envelope, path, new)
             if self._is_valid(changed) or rng.random() < 0.01:
                 self.sent.append(f"{type(envelope).__name__} {path} = {new!r:.300}")
                 envelope = changed

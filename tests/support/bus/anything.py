@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from enum import Enum
 from functools import cache
 from types import NoneType, UnionType
-from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Any, ClassVar, Final, Literal, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -19,7 +19,14 @@ from supvisors.core.protocol.messages import Request
 
 #: Boundary values that a hostile peer might try.
 EXTREMES: Final = (0, 1, 2**31, 2**53 - 1, 2**53, NUMBER_MAX - 1, NUMBER_MAX)
-type_hints: Final = cache(get_type_hints)
+
+
+@cache
+def fields_of(kind: Any) -> dict[str, Any]:
+    """Return the types of the fields of a message by name; none of any other type."""
+    is_record = isinstance(kind, type) and issubclass(kind, (msgspec.Struct, tuple))
+    hints = get_type_hints(kind) if is_record or dataclasses.is_dataclass(kind) else {}
+    return {name: hint for name, hint in hints.items() if get_origin(hint) is not ClassVar}
 
 
 class Anything:
@@ -75,7 +82,7 @@ class Anything:
         return self._made(kind)
 
     def _command(self, kind: type[Command]) -> Any:
-        hints = type_hints(kind)
+        hints = fields_of(kind)
         wanted = (
             f for f in msgspec.structs.fields(kind) if f.required or self._chance.random() < 0.6
         )
@@ -83,7 +90,7 @@ class Anything:
 
     def _made(self, kind: Any) -> Any:
         """Return a message, or a part of one, with some of its defaults."""
-        hints = type_hints(kind)
+        hints = fields_of(kind)
         names = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
         optional = {
             field.name

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import is_dataclass, replace
-from typing import Any, ClassVar, Final, get_args, get_origin, get_type_hints
+from dataclasses import replace
+from typing import Any, Final, get_args
 
 import msgspec
 import pytest
@@ -93,6 +93,7 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.process_info import ProcessInfo
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.storage.table_format import encode_message
+from tests.support.bus.anything import fields_of
 from tests.support.bus.member import BOOT, NAME, Member
 from tests.support.core.commands import command_for
 
@@ -216,13 +217,6 @@ def table_messages() -> list[TableMessage]:
         LargeCall(carrying(BeginUpdate(Deployment(1, 1), replaces=1, by=f"{NAME}#1"))),
         *(TableUpdate(rival, Batch(None, version, (record,))) for record in records),
     ]
-
-
-def fields_of(kind: Any) -> dict[str, Any]:
-    """Return the types of the fields of a message by name; none of any other type."""
-    is_struct = isinstance(kind, type) and issubclass(kind, msgspec.Struct)
-    hints = get_type_hints(kind) if is_struct or is_dataclass(kind) else {}
-    return {name: hint for name, hint in hints.items() if get_origin(hint) is not ClassVar}
 
 
 def integers(kind: Any, field: Field = ("", "")) -> Iterator[Field]:
