@@ -30,6 +30,7 @@ _USUAL_ANSWERS: dict[str, Answer] = {
     "plan_on_host": _NO_STEPS,
     "stop_programs": lambda name, *_: {"message": f"{name} is stopped", "notes": []},
     "get_summary": {"address": "alpha"},
+    "get_all_addresses_info": [],
     "get_process_facts": [],
     "get_process_info": [_DB, _FRONT],
     "get_process_rules": [_DB | _RULE, _FRONT | _RULE],

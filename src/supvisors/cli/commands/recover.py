@@ -6,6 +6,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import json_option
 from supvisors.cli.setup.conf_option import conf_option
+from supvisors.cli.show.causes import missing_hosts
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import ask_user, yes_option
 
@@ -33,8 +34,7 @@ def recover(yes: bool = False, as_json: bool = False, conf: str | None = None) -
     """
     agent = server.connect(conf)
     if not yes:
-        hosts = agent.get_all_addresses_info()
-        missing = [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
+        missing = missing_hosts(agent.get_all_addresses_info())
         ask_user(
             f"The cluster will continue without {', '.join(missing)}. Recent changes may be lost, "
             "and programs will run twice if a missing host is still running."

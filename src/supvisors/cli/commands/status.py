@@ -35,6 +35,7 @@ from supvisors.cli.show.causes import (
     CauseWarning,
     ago,
     headline,
+    is_last_known,
     missing_hosts,
     warning_lines,
     warnings_by_cause,
@@ -272,7 +273,7 @@ def show_status(
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
-    missing = set(missing_hosts(found))
+    missing = set(missing_hosts(found["addresses"]))
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
     absent = missing.intersection(found["absent"])
     reserved = ["RESERVED"] if any(body["loading"] for body in found["addresses"]) else []
@@ -481,7 +482,7 @@ def _overall_state(
     statename = body["statename"]
     if suspended_ms:
         return suspended_text(statename), f"suspended {_age(min(suspended_ms.values()), now_ms)}"
-    if body["addresses"] and missing >= set(body["addresses"]):
+    if is_last_known(body["addresses"], missing):
         return last_known_text(statename), ""
 
     names = {host: each["statename"] for host, each in health.items()}

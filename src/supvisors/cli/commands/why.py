@@ -6,7 +6,7 @@ from __future__ import annotations
 __lazy_modules__ = ["supvisors.cli.commands.rules"]
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from typing import Final
 
 import click
@@ -27,8 +27,9 @@ from supvisors.cli.remote.names import (
     with_group,
 )
 from supvisors.cli.setup.conf_option import conf_option
+from supvisors.cli.show.causes import is_last_known, missing_hosts
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
-from supvisors.cli.show.health import health_text, is_health_shown, suspended_text
+from supvisors.cli.show.health import health_text, is_health_shown, last_known_text, suspended_text
 from supvisors.cli.show.tables import MS_PER_S, date_text, open_console, print_table, state_text
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.notice import with_details
@@ -108,6 +109,7 @@ def _why_in_detail(agent: AgentClient, name: str, as_json: bool) -> None:
     if as_namespec(name).endswith(":*"):  # this includes the processes that no host reports
         names = list(map(namespec_of, agent.get_process_info(as_namespec(name))))
     reports = server.query_listed(agent.why, names)
+    missing = set() if as_json else set(missing_hosts(agent.get_all_addresses_info()))
     with suppress_broken_pipe():
         for number, found in enumerate(reports):
             on_hosts = facts.get(found["namespec"], [])
@@ -116,7 +118,7 @@ def _why_in_detail(agent: AgentClient, name: str, as_json: bool) -> None:
                 continue
             if number:
                 print()
-            show_why(open_console(), found, on_hosts)
+            show_why(open_console(), found, on_hosts, missing)
 
 
 def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
@@ -130,12 +132,20 @@ def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
             print_table(open_console(), ("PROCESS", "SEQUENCE", "WHY"), rows, is_first=True)
 
 
-def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> None:
-    """Print why a process is in its state, where it can start, and its recent state changes."""
+def show_why(
+    console: Console, found: WhyBody, facts: Sequence[FactsBody], missing: Set[str]
+) -> None:
+    """Print why a process is in its state, where it can start, and its recent state changes.
+
+    Args:
+        missing: the hosts that do not respond.
+    """
     state = state_text(found, is_bad=not found["expected_exit"])
     suspended = any(each["reason"] == "suspended" for each in found["slots"])
     if suspended:
         state = suspended_text(found["statename"])
+    elif is_last_known(found["addresses"], missing):
+        state = last_known_text(found["statename"])
     places = ", ".join(found["addresses"])
     console.print(
         Text.assemble(
@@ -147,7 +157,8 @@ def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> No
     )
     for label, text in why_lines(found):
         console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(text)))
-    _show_facts(console, facts, found["addresses"] if suspended else ())
+    running_on = set(found["addresses"])
+    _show_facts(console, facts, running_on if suspended else set(), running_on & missing)
     conditions = {"disabled": "yes, once it is enabled", "surplus": "yes, once it is scaled up"}
     may_start = conditions.get(found["wanted"], "yes")
     print_table(
@@ -208,7 +219,12 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
     yield "rule", managed
 
 
-def _state_with_health(facts: FactsBody) -> Text:
+def _state_of_copy(facts: FactsBody, suspended_on: Set[str], last_seen_on: Set[str]) -> Text:
+    if facts["address"] in suspended_on:
+        return suspended_text(facts["statename"])
+    if facts["address"] in last_seen_on:
+        return last_known_text(facts["statename"])
+
     health = facts["health"]
     if is_health_shown(facts["statename"], health):
         return health_text(facts["statename"], health)
@@ -216,7 +232,7 @@ def _state_with_health(facts: FactsBody) -> Text:
 
 
 def _show_facts(
-    console: Console, found: Sequence[FactsBody], suspended_on: Sequence[str] = ()
+    console: Console, found: Sequence[FactsBody], suspended_on: Set[str], last_seen_on: Set[str]
 ) -> None:
     """Print a table of a process's state, pid, last exit and restart count on each host."""
     print_table(
@@ -225,9 +241,7 @@ def _show_facts(
         (
             (
                 each["address"],
-                suspended_text(each["statename"])
-                if each["address"] in suspended_on
-                else _state_with_health(each),
+                _state_of_copy(each, suspended_on, last_seen_on),
                 str(each["pid"] or ""),
                 _describe_exit(each),
                 _run_time(each["run_time_ms"]),

@@ -86,7 +86,7 @@ class Explanation:
         where = f" on {listed(self._hosts)}" if self._hosts else ""
         if self._is_application and self._health == "Down":
             return f"{self._name} is down"
-        if self._hosts and set(self._hosts) <= set(causes.missing_hosts(self._status)):
+        if causes.is_last_known(self._hosts, set(causes.missing_hosts(self._status["addresses"]))):
             return f"{self._name}, last seen{where}, may be down"
 
         if not self._is_application:

@@ -7,7 +7,7 @@ The agent groups the findings into `problems`, and lists each cause before its e
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence, Set
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from supvisors.cli.remote.names import namespec_of
@@ -15,6 +15,7 @@ from supvisors.domain.name_lists import listed, with_verb
 
 if TYPE_CHECKING:
     from supvisors.api.results import (
+        AddressBody,
         ClusterProblemBody,
         IntentBody,
         PlanBody,
@@ -154,16 +155,16 @@ def _out_of_sight(status: StatusBody, part: StatusBody) -> list[str]:
     hosts = defaultdict(set)
     for each in status["processes"]:
         hosts[each["application_name"]].update(each["addresses"])
-    missing = set(missing_hosts(status))
+    missing = set(missing_hosts(status["addresses"]))
     degraded = _applications_at(part, "Degraded")
-    return [name for name in degraded if hosts[name] and hosts[name] <= missing]
+    return [name for name in degraded if is_last_known(hosts[name], missing)]
 
 
 def _without_master(
     status: StatusBody, problem: ClusterProblemBody, down: list[str], unseen: list[str]
 ) -> str:
     cause = cause_of(status, problem)
-    missing = missing_hosts(status)
+    missing = missing_hosts(status["addresses"])
     if problem["code"] != "no_quorum" or not missing:
         return f"Nothing can start here, because {cause}."
 
@@ -278,12 +279,17 @@ def about(name: str, reason: str) -> str:
 
 def are_switched_off(status: StatusBody) -> bool:
     """Return whether all missing hosts are known to be off, so that nothing runs on them."""
-    return set(missing_hosts(status)) <= set(status["absent"])
+    return set(missing_hosts(status["addresses"])) <= set(status["absent"])
 
 
-def missing_hosts(status: StatusBody) -> list[str]:
+def missing_hosts(hosts: Iterable[AddressBody]) -> list[str]:
     """Return the hosts whose present state is unknown."""
-    return [each["address_name"] for each in status["addresses"] if each["statename"] != "RUNNING"]
+    return [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
+
+
+def is_last_known(hosts: Collection[str], missing: Set[str]) -> bool:
+    """Return whether something that was running on `hosts` may be down, as none of them reports."""
+    return bool(hosts) and missing >= set(hosts)
 
 
 def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
@@ -298,7 +304,7 @@ def _why_no_master(status: StatusBody, problem: ClusterProblemBody) -> str:
 
     # In a star, most hosts can be running although the few that vote are not.
     total = len(status["addresses"])
-    running = total - len(missing_hosts(status))
+    running = total - len(missing_hosts(status["addresses"]))
     if 2 * running > total:
         return "too few of the hosts that elect the master can be reached"
 
