@@ -109,7 +109,8 @@ from supvisors.core.view import (
     SlotStatus,
     Statuses,
 )
-from supvisors.domain.model import AGENT_GROUP, AddressStatus, ProcessState, Topology
+from supvisors.domain.model import AGENT_GROUP, AddressState, AddressStatus, ProcessState, Topology
+from supvisors.domain.name_lists import listed
 from supvisors.domain.runs import Run
 
 #: Time between two publications of the unchanged status of an address.
@@ -642,12 +643,18 @@ class Core:
         if isinstance(command, ExtraArgsChanged):
             self._orchestrator.desired.limit_arguments(command.extra_args)
         elif isinstance(command, RecoverQuorum):
-            self._orchestrator.pair_jobs.write_off_partner()
-            self._coordinator.recover()
+            self._recover()
         elif isinstance(command, SetAbsence):
             self._coordinator.absences.write(command.address, True, self._clock.wall_ns)
         else:
             self._membership.set_fenced(self._addresses[command.address], command.fenced)
+
+    def _recover(self) -> None:
+        missing = [e.name for e in self._addresses.peers if e.state is not AddressState.RUNNING]
+        why = f"to continue without {listed(missing)}" if missing else ""
+        self._outbox.note("recovery requested", ("why", why), code="recovery_requested")
+        self._orchestrator.pair_jobs.write_off_partner()
+        self._coordinator.recover()
 
     def _detect_pause(self, passed_s: float) -> None:
         """Postpone the peers' timeouts after this agent was paused, so that none is declared lost.

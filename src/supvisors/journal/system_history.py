@@ -115,6 +115,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "host_removed": _Template(
         "operator", "{address}", "was removed from the cluster", "requested on {by}"
     ),
+    "recovery_requested": _Template("operator", "", "an operator ran 'cluster recover'", "{why}"),
     "lease_acquired": _Template(
         "master", "", "this host acquired the master lease", "token {token}"
     ),

@@ -57,6 +57,8 @@ def test_every_command_shows_a_suspension_and_a_client_gets_auto(tmp_path: Path)
         host.ctl("restart", "shop")
         assert_mentions(host.ctl("status", "shop"), "STOPPED", "cannot start", "cluster recover")
         assert "cannot start" not in host.ctl("status", "supvisors")
+        (killed,) = (line for line in host.log().splitlines() if "killing shop:shop" in line)
+        assert_mentions(killed, "suspended", "an operator sent a command")
 
 
 def test_standby_of_two_hosts_shows_that_the_programs_of_its_partner_may_be_down(
@@ -75,3 +77,10 @@ def test_standby_of_two_hosts_shows_that_the_programs_of_its_partner_may_be_down
         hosts.kill_host("alpha")
         wait_for(lambda: why().startswith("shop:shop, last seen on alpha, may be down"), why)
         assert_mentions(run("status", "-c", conf).stdout, "shop may be down", "(last known)")
+        title, *lines = run("why", "shop", "--verbose", "-c", conf).stdout.splitlines()
+        assert_mentions(title, "RUNNING (last known)", "alpha")
+        (marked,) = (line for line in lines if "(last known)" in line)
+        assert marked.startswith("alpha")
+
+        assert run("cluster", "recover", "--yes", "-c", conf).returncode == 0
+        assert_mentions(run("history", "-c", conf).stdout, "cluster recover", "without alpha")
