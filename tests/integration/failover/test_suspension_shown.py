@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.support.cli.harness import run
 from tests.support.live.cluster import QUICK, cluster
-from tests.support.live.harness import wait_for
+from tests.support.live.harness import LiveHost, wait_for
 from tests.support.messages import assert_mentions
 
 PROGRAMS = """
@@ -52,13 +52,26 @@ def test_every_command_shows_a_suspension_and_a_client_gets_auto(tmp_path: Path)
 
         host.ctl("stop", "supvisors")
         assert_mentions(host.ctl("status", "shop"), "RUNNING", "SUSPENDED for", "directors")
+        assert_restart_is_explained(host)
 
-        # supervisorctl prints only "spawn error" for the rejected start.
-        host.ctl("restart", "shop")
-        assert_mentions(host.ctl("status", "shop"), "STOPPED", "cannot start", "cluster recover")
-        assert "cannot start" not in host.ctl("status", "supvisors")
-        (killed,) = (line for line in host.log().splitlines() if "killing shop:shop" in line)
-        assert_mentions(killed, "suspended", "an operator sent a command")
+
+def assert_restart_is_explained(host: LiveHost) -> None:
+    """Restart the suspended shop while the agent is stopped, which kills it and starts nothing."""
+    # supervisorctl prints only "spawn error" for the rejected start.
+    host.ctl("restart", "shop")
+    assert_mentions(host.ctl("status", "shop"), "STOPPED", "cannot start", "cluster recover")
+    assert "cannot start" not in host.ctl("status", "supvisors")
+    (killed,) = (line for line in host.log().splitlines() if "killing shop:shop" in line)
+    assert_mentions(killed, "an operator sent a command", "suspended")
+
+    # Without this, the state changes suggest that it has worked until it was stopped.
+    host.ctl("start", "supvisors")
+
+    def stop_in_why() -> str:
+        lines = run("why", "shop", "--verbose", "-c", host.conf).stdout.splitlines()
+        return next((line for line in lines if "signal 9" in line), "")
+
+    assert_mentions(wait_for(stop_in_why, "the agent is back"), "STOPPED", "suspended")
 
 
 def test_standby_of_two_hosts_shows_that_the_programs_of_its_partner_may_be_down(

@@ -88,9 +88,14 @@ class Causes:
             self.cause = BY_REVERSAL
         self.is_reverted = False
 
-    def record_stop(self, mood: int) -> None:
+    def record_stop(self, mood: int, *, is_suspended: bool = False) -> None:
         """Record why the process is stopping. `mood` is supervisord's `SupervisorStates` value."""
         self.cause = shutdown_cause(mood) or self._requested_cause or self._command_cause()
+
+        # Its state stayed RUNNING, so it would seem to have worked beside its replacement.
+        if is_suspended:
+            text = f"{self.cause.text}; it was suspended, and was not allowed to run again"
+            self.cause = self.cause._replace(text=text)
 
     def set_cause(self, cause: ProcessCause) -> None:
         """Record the reason for a state change that does not go through `spawn` or `stop`."""

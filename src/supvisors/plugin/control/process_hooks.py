@@ -325,7 +325,9 @@ class ProcessHooks:
         transition = process.transition
 
         def stop_with_cause() -> str | None:
-            record_stop(process.config.options.mood)
+            record_stop(
+                process.config.options.mood, is_suspended=self.suspended_since_s is not None
+            )
             return stop()
 
         def automatic_transition() -> None:

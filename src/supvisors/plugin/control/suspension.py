@@ -83,11 +83,7 @@ class Suspension:
         if state == ProcessStates.STOPPING and hooks.suspended_since_s is not None:
             self._is_changed = True
             self._doomed.add(pid)
-            self._log(
-                "warn",
-                f"killing {hooks.namespec}, because it is suspended and must not run again. "
-                f"Cause of the stop: {hooks.causes.cause.text}",
-            )
+            self._log("warn", f"killing {hooks.namespec}: {hooks.causes.cause.text}")
 
     def poll(self, background: Mapping[int, str]) -> None:
         """Pass the changes of this loop iteration on to the guard.
