@@ -209,10 +209,10 @@ class ReplicatedStore(Store):
             "the voters had lost their quorum, and were replaced by the reachable directors",
             Notice(
                 "voters_replaced",
-                "too few voters still had the assignment table, so the cluster continues with the "
-                "newest copy that it found, and recent changes may be lost",
+                "'cluster recover' has continued with the newest assignment table that it found, "
+                "so recent starts, stops and other changes may be lost",
                 "check that the right programs are running, and repeat recent commands if "
-                "necessary",
+                "necessary. This warning ends ten minutes after the recovery",
             ),
         )
         return voters, *self._completeness()
